@@ -79,15 +79,15 @@ def master_history(architecture: ArchitectureConfig) -> MasterHistory:
 
 
 def discards_since(masters: MasterHistory, since: int) -> tuple[DiscardedWrites, ...]:
-    """Return the writes that masters discarded, with timestamps relative to `since` and starting at
-    1.
+    """Return the reports of writes that a master discarded. The timestamps are shifted so that the
+    time `since` becomes 1.
     """
     return tuple(replace(discard, at=discard.at - since + 1) for discard in masters.discards)
 
 
 class OwnerMoves:
-    """A counter of the partition replicas that move, based on the ring changes that one node
-    reports.
+    """Counts how many partition replicas move between nodes during a run. The count is based on the
+    hash ring changes that a single node reports.
     """
 
     def __init__(self, witness: str, table: RingTable) -> None:
@@ -174,8 +174,8 @@ class ComparedCluster:
         return self.cluster.running()[0].policy.rule().master
 
     def agreed(self) -> bool:
-        """Return whether all nodes agree on the membership, ring and master, and have no pending
-        hints.
+        """Return whether the cluster is stable. All nodes must agree on the members, the hash ring
+        and the master, and no hinted writes may await delivery.
         """
         cluster = self.cluster
         return (
@@ -302,8 +302,8 @@ def run_history(
     moves: OwnerMoves,
     final: dict[str, tuple[str, ...]],
 ) -> RunHistory:
-    """Build the history that the checkers evaluate. `final` has each key's values at the end of the
-    run.
+    """Collect a run's client operations and other observations into a history for the consistency
+    checks. `final` contains each key's values at the end of the run.
     """
     return RunHistory(
         operations=clients.ended(),
@@ -353,8 +353,8 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
 
 
 def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
-    """Return the masters that committed writes in each term, based on the writes' `WriteStamp`
-    actors.
+    """Return, for each election term, the names of the masters that committed writes. The name and
+    the term are parsed from the actor in each write's `WriteStamp`.
     """
     masters: dict[int, set[str]] = {}
     for commit in commits:
@@ -364,8 +364,8 @@ def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
 
 
 def check_hot_keys(evidence: RunHistory) -> RegisterVerdict:
-    """Check that the operations on the heavily contended (hot) keys are linearizable, including the
-    final reads.
+    """Check that the operations on the most contended keys are linearizable. The values that were
+    read at the end of the run are part of the check.
     """
     hot = [op for op in evidence.operations if op.key.startswith("h")]
     final = {key: values for key, values in evidence.final.items() if key.startswith("h")}
@@ -425,7 +425,9 @@ def _describe_losses(row: ArchitectureResult) -> list[str]:
 
 
 def _describe_loss_cause(row: ArchitectureResult) -> str:
-    """Describe the cause of lost writes, based on the masters' own reports."""
+    """Return a phrase that explains why writes were lost, such as "two masters for 3.0 s". The
+    explanation is based on what the masters reported.
+    """
     parts: list[str] = []
     if row.measures.dual_master_us >= HANDOVER_OVERLAP_US:
         parts.append(f"two masters for {seconds(row.measures.dual_master_us)}")
@@ -442,7 +444,9 @@ def _format_write_count(acknowledged: int) -> str:
 
 
 def _describe_availability(row: ArchitectureResult, plan: SchedulePlan) -> str:
-    """Describe the share of requests that were served during the fault, and the nodes that served none."""
+    """Return a phrase that says what percentage of requests succeeded during the fault. The phrase
+    also mentions the nodes that served no requests.
+    """
     started_at, ended = plan.hurt_us
     span = seconds(ended - started_at)
     share = row.during.share
@@ -508,7 +512,9 @@ def compare(
     on_progress: Progress = ignore_progress,
     lasting_us: int = 0,
 ) -> Comparison:
-    """Run one schedule against each architecture in turn, in the current process."""
+    """Run the same fault schedule against each cluster architecture, and return the results. The
+    simulations run one after another in the current process.
+    """
     rows: list[ArchitectureResult] = []
     for name in architectures:
         on_progress(len(rows), len(architectures), f"{schedule}: {name}")
@@ -555,8 +561,8 @@ def build_comparison(
     rows: Sequence[ArchitectureResult],
     load: Load = DEFAULT_LOAD,
 ) -> Comparison:
-    """Combine the architectures' results for one fault schedule and seed into a `Comparison`, with
-    a description of the schedule.
+    """Build a `Comparison` from the results of several architectures under the same faults and
+    random seed. The comparison includes a description of the fault schedule.
     """
     schedule_plan = plan(schedule, seed, lasting_us)
     requests = planned_requests(
@@ -576,8 +582,8 @@ def build_comparison(
 
 
 class Expectation(Struct, frozen=True):
-    """A result that an architecture is expected to produce under a fault schedule, for at least a
-    given fraction of random seeds.
+    """An expected result of running one cluster architecture under one fault schedule. The result
+    must occur for at least a given fraction of random seeds.
 
     Expected data loss is checked as strictly as expected safety, so that an architecture isn't
     presented as unsafe because of one unlucky seed. The seed determines everything that a schedule

@@ -80,11 +80,11 @@ dropped.
 
 
 class FactSubscriptions:
-    """Subscriptions to the event (fact) streams of all nodes, which collect the events that a
-    comparison needs.
+    """Subscribes to the event streams of all nodes, and collects the events that are needed to
+    compare architectures.
 
-    A lost connection is retried, and resumes after the last received fact. Facts that a node hadn't
-    sent before it was killed are lost, but the local cluster reports the process's exit.
+    After a lost connection, the subscription resumes from the last received event. If a node is
+    killed, its unsent events are lost, but the local cluster still reports that the process exited.
     """
 
     def __init__(self) -> None:
@@ -94,8 +94,8 @@ class FactSubscriptions:
         """Total number of messages that the nodes have reported sending."""
 
     def hear(self, fact: Fact) -> None:
-        """Store an event (fact) from a node or from the local cluster, if the comparison needs that
-        type of event.
+        """Record an event from a node or from the local cluster. Event types that the comparison
+        doesn't need are ignored.
         """
         if isinstance(fact.payload, PulseReported):
             self.messages += sum(fact.payload.sent.values())
@@ -103,11 +103,11 @@ class FactSubscriptions:
             self._facts.append(fact)
 
     def facts(self) -> list[Fact]:
-        """Return the collected facts, sorted by time."""
+        """Return the collected events, sorted by time."""
         return sorted(self._facts, key=lambda fact: (fact.at, fact.node, fact.seq))
 
     def follow(self, lab: Lab, name: NodeId) -> None:
-        """Subscribe to a node's facts. The subscription continues across restarts of the node."""
+        """Subscribe to a node's events. The subscription continues when the node restarts."""
         if name not in self._tasks:
             loop = asyncio.get_running_loop()
             self._tasks[name] = loop.create_task(self._listen(lab, name))
@@ -228,7 +228,9 @@ ElapsedCallback = Callable[[int], None]
 
 
 class RealComparison:
-    """One run of one architecture under one schedule, on a local cluster of real processes."""
+    """A test of one cluster architecture under one fault schedule. The nodes are real processes on
+    this machine.
+    """
 
     def __init__(self, order: ComparisonOrder, what: SchedulePlan | None = None) -> None:
         self._order = order

@@ -62,7 +62,9 @@ class RegisterVerdict(Struct, frozen=True):
 
 
 class NodeAnswers(Struct, frozen=True):
-    """Counts of the requests that one node received and served during the fault."""
+    """The number of requests that one node received while a fault was active, and how many of them
+    succeeded.
+    """
 
     node: NodeId
     tried: int
@@ -72,7 +74,7 @@ class NodeAnswers(Struct, frozen=True):
 
 
 class ArchitectureResult(Struct, frozen=True):
-    """The measurements of one architecture under one schedule."""
+    """The measured results of running one cluster architecture under one fault schedule."""
 
     architecture: ArchitectureName
     master: NodeId
@@ -117,7 +119,7 @@ class ArchitectureResult(Struct, frozen=True):
 
     @property
     def strip(self) -> tuple[OutcomeCounts, ...]:
-        """Operation outcomes for each time interval of the workload."""
+        """The counts of client operations by outcome, with one entry per time interval of the run."""
         return self.measures.buckets
 
     @property
@@ -198,7 +200,9 @@ HANDOVER_OVERLAP_US: Final = 50 * MS
 
 
 def percent(share: float) -> str:
-    """Format a fraction as a percentage, without rounding an inexact value to 0% or 100%."""
+    """Format a fraction as a percentage. Only exactly 0 and 1 appear as 0 % and 100 %, so 0.9999
+    becomes "99.9 %".
+    """
     value = 100 * share
     if 0 < value < 100:
         value = min(max(value, 0.1), 99.9)

@@ -60,7 +60,9 @@ SCHEDULE_DESCRIPTIONS: Final[dict[ScheduleName, str]] = {
 
 
 class SchedulePlan(Struct, frozen=True):
-    """The faults of one schedule for one seed. Times are in microseconds since the clients started."""
+    """The list of faults to inject during one run, generated from a named schedule and a random
+    seed. Times are in microseconds since the clients started.
+    """
 
     name: ScheduleName
     seed: int
@@ -74,9 +76,10 @@ class SchedulePlan(Struct, frozen=True):
 
 
 def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
-    """Generate the fault episodes of a schedule. If `lasting_us` is 0, use the default duration.
+    """Generate the faults for the named schedule and the random seed. If `lasting_us` is 0, the run
+    has the default duration.
 
-    Raises ValueError if the duration is too short for a fault-free start and end.
+    Raises ValueError if the run is too short to have a fault-free period at its start and its end.
     """
     default_us = CHURN_LASTING_US if name == "churn" else LASTING_US
     lasting_us = lasting_us or default_us
@@ -100,8 +103,10 @@ def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
 
 
 def with_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
-    """Return a copy of the fault plan in which the node `master` and n1 are swapped. If `master` is
-    empty or n1, return `plan` itself.
+    """Adapt a fault plan to the node that is actually the master. Plans assume that n1 is the
+    master, so the returned copy swaps n1 and `master`.
+
+    If `master` is empty or n1, the plan is returned unchanged.
     """
     if not master or master == MASTER:
         return plan
@@ -257,7 +262,9 @@ def planned_requests(rng: Random, load: Load, lasting_us: int) -> tuple[PlannedR
 
 
 class ScheduledClients(KeyClients):
-    """The clients that execute a planned workload. Their times are relative to the call to `start`."""
+    """Simulated clients that send a list of planned requests, each at its scheduled time. Times are
+    measured from the call to `start`.
+    """
 
     tries_max = 1
     late_counts = False
@@ -339,14 +346,16 @@ class ScheduledClients(KeyClients):
         self._avoid_until[name] = self.nodes.now + AVOID_NODE_US
 
     def give_up(self, operation: KeyOperation) -> None:
-        """End an operation without a result. A read always fails, but a write's outcome may be
-        unknown.
+        """Record that the client stopped waiting for an operation. A read is recorded as failed. A
+        write that might have been applied is recorded as having an unknown outcome.
         """
         unsure = operation.changes and operation.unsure
         self.log.end(operation, "maybe" if unsure else "failed", self.now)
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """Do nothing, because a read response doesn't identify a master."""
+        """Ignore a successful read. These clients track which master handled each write, and a read
+        response doesn't contain that information.
+        """
 
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
         if len(response.context) == 1:

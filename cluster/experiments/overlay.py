@@ -49,7 +49,8 @@ class BroadcastMessage(Struct, frozen=True, array_like=True):
 
 
 class JoinOverlay(Struct, frozen=True, array_like=True, tag=1):
-    """A new peer's request to join. The contact replies with `AcceptLink` and sends out
+    """A message in which a new peer asks an existing peer to admit it to the overlay network. The
+    existing peer replies with `AcceptLink`, and announces the new peer to others with
     `ForwardJoin`.
     """
 
@@ -84,22 +85,23 @@ class AcceptLink(Struct, frozen=True, array_like=True, tag=4):
 
 
 class RefuseLink(Struct, frozen=True, array_like=True, tag=5):
-    """Reply that rejects a `RequestLink` because the active view is full. The requester tries
-    another peer.
+    """A reply that rejects a `RequestLink` because the peer already has the maximum number of
+    neighbours. The requester then tries another peer.
     """
 
     number: int
 
 
 class DropLink(Struct, frozen=True, array_like=True, tag=6):
-    """Notification that the sender has closed the link. The recipient moves the sender to its
-    passive view.
+    """A message that says that the sender has closed its link to the recipient. The recipient keeps
+    the sender in its list of backup peers (the passive view).
     """
 
 
 class Shuffle(Struct, frozen=True, array_like=True, tag=7):
-    """A sample of the peers that `origin` knows, sent on a random walk. The last peer replies with
-    a sample of the same size.
+    """A message with which peers exchange the names of other peers that they know. The message
+    carries a sample from `origin` and is forwarded along random links. The last recipient replies
+    with a sample of the same size.
     """
 
     origin: PeerId
@@ -108,7 +110,9 @@ class Shuffle(Struct, frozen=True, array_like=True, tag=7):
 
 
 class ShuffleReply(Struct, frozen=True, array_like=True, tag=8):
-    """Reply to a `Shuffle`, with a sample of the sender's passive view."""
+    """The reply to a `Shuffle` message. It contains a sample of the sender's backup peers (the
+    passive view).
+    """
 
     names: tuple[PeerId, ...]
 
@@ -117,7 +121,9 @@ class ShuffleReply(Struct, frozen=True, array_like=True, tag=8):
 
 
 class EagerPush(Struct, frozen=True, array_like=True, tag=9):
-    """A broadcast pushed along a tree link. A peer that already has it replies with `Prune`."""
+    """A message that carries a complete broadcast to a neighbour in the broadcast tree. If the
+    neighbour already has the broadcast, it replies with `Prune`.
+    """
 
     broadcast: BroadcastMessage
     hops: int
@@ -142,7 +148,9 @@ class Graft(Struct, frozen=True, array_like=True, tag=11):
 
 
 class Prune(Struct, frozen=True, array_like=True, tag=12):
-    """A request to remove this link from the tree, and to send only announcements over it."""
+    """A request to remove a link from the broadcast tree. From then on, the link carries only the
+    identifiers of broadcasts and not their contents.
+    """
 
 
 class FloodCopy(Struct, frozen=True, array_like=True, tag=13):
@@ -173,8 +181,8 @@ OverlayTimer = tuple[str, Dot | None]
 
 
 class SendToPeer(Struct, frozen=True):
-    """Effect that sends a message to a peer. Membership messages arrive in order unless the link
-    breaks.
+    """An instruction for the driver to send a message to a peer. Membership messages arrive in
+    order unless the link breaks.
     """
 
     to: PeerId
@@ -182,8 +190,8 @@ class SendToPeer(Struct, frozen=True):
 
 
 class WakeAt(Struct, frozen=True):
-    """Effect that schedules a call to `wake`. Timers cannot be cancelled, so handlers ignore stale
-    ones.
+    """An instruction for the driver to call `wake` at a given time. Timers cannot be cancelled, so
+    the handlers ignore timers that are out of date.
     """
 
     timer: OverlayTimer
@@ -191,20 +199,20 @@ class WakeAt(Struct, frozen=True):
 
 
 class LinkUp(Struct, frozen=True):
-    """Effect that reports a new neighbour."""
+    """A notification that a peer has become a neighbour."""
 
     peer: PeerId
 
 
 class LinkDown(Struct, frozen=True):
-    """Effect that reports the loss or removal of a neighbour."""
+    """A notification that a peer is no longer a neighbour, because the link failed or was closed."""
 
     peer: PeerId
 
 
 class DeliverBroadcast(Struct, frozen=True):
-    """Effect that delivers a broadcast on first receipt. For the peer's own broadcast, `sender` is
-    the peer itself.
+    """A notification that a peer has received a broadcast for the first time. If the peer published
+    the broadcast itself, `sender` is that peer.
     """
 
     broadcast: BroadcastMessage
@@ -213,7 +221,9 @@ class DeliverBroadcast(Struct, frozen=True):
 
 
 class DuplicateBroadcast(Struct, frozen=True):
-    """Effect that reports a redundant copy of a broadcast, which is used to measure overhead."""
+    """A notification that a peer has received the same broadcast again. These notifications are
+    counted to measure wasted traffic.
+    """
 
     dot: Dot
     sender: PeerId
@@ -326,7 +336,9 @@ class PartialView:
         return self._take_effects()
 
     def wake(self, timer: tuple[str, None], now: int) -> list[ViewEffect]:
-        """Handle the expiry of the shuffle timer or the promotion timer."""
+        """Run the periodic task whose timer has expired. One task exchanges peer names with other
+        peers, and the other task looks for more neighbours.
+        """
         self._now = now
         config = self._config
         if timer == SHUFFLE:
@@ -379,7 +391,9 @@ class PartialView:
     # --- links --------------------------------------------------------------------------------
 
     def _link(self, peer: PeerId, reply: AcceptLink | None = None) -> None:
-        """Add a peer to the active view. If the view is full, drop a random neighbour first."""
+        """Make a peer a neighbour. If there is no room for another neighbour, first disconnect from
+        a random one.
+        """
         if peer not in self.active:
             if len(self.active) >= self._config.active_max:
                 dropped = self._rng.choice(list(self.active))
@@ -426,8 +440,8 @@ class PartialView:
             self._promote()
 
     def _promote(self) -> None:
-        """Request a link to a random peer from the passive view. The request is high-priority only
-        if this peer has no neighbours (section 4.3 of the HyParView paper).
+        """Ask a random backup peer to become a neighbour. If this peer has no neighbours at all,
+        the request has high priority (section 4.3 of the HyParView paper).
         """
         if len(self.active) + len(self._pending_requests) >= self._config.active_max:
             return
@@ -459,8 +473,8 @@ class PartialView:
         return 1 + self._config.shuffle_active + self._config.shuffle_passive
 
     def _shuffle(self) -> None:
-        """Send a sample of the known peers on a random walk, to refresh passive views (section 4.4
-        of the HyParView paper).
+        """Start an exchange of known peer names, which keeps the lists of backup peers up to date.
+        The message is forwarded along random links (section 4.4 of the HyParView paper).
         """
         if not self.active:
             return
@@ -542,8 +556,8 @@ class Plumtree:
     # --- neighbours ---------------------------------------------------------------------------
 
     def linked(self, peer: PeerId, now: int) -> list[TreeEffect]:
-        """Add a new neighbour to the broadcast tree, and announce the recent broadcasts to that
-        neighbour.
+        """Add a new neighbour to the broadcast tree. The neighbour is sent the identifiers of
+        recent broadcasts, so that it can request any that it missed.
         """
         self._now = now
         self.lazy.pop(peer, None)
@@ -618,8 +632,9 @@ class Plumtree:
         self._accept_broadcast(message, sender)
 
     def _accept_broadcast(self, message: EagerPush, sender: PeerId) -> None:
-        """Deliver a new broadcast, forward it to the neighbours in the tree, and queue an
-        announcement for the other neighbours.
+        """Handle a broadcast that this peer sees for the first time. The peer delivers the
+        broadcast locally and forwards it to its neighbours in the tree. The other neighbours later
+        receive only its identifier.
         """
         dot, config = message.broadcast.dot, self._config
         self._missing.pop(dot, None)
@@ -671,8 +686,8 @@ class Plumtree:
             announcers.append(sender)
 
     def _request_missing(self, dot: Dot) -> None:
-        """Request a missing broadcast from the first peer that announced it, and set a timer to try
-        the next such peer.
+        """Request a broadcast that was announced but has not arrived. The request goes to the first
+        peer that announced it. If that peer doesn't deliver in time, a timer tries the next one.
         """
         announcers = self._missing.get(dot)
         if announcers is None:
@@ -765,8 +780,8 @@ class CausalOrder:
     def __init__(
         self, name: PeerId, config: CausalConfig, had: Mapping[PeerId, int] | None = None
     ) -> None:
-        """Create the buffer. For a late joiner, `had` gives each author's last delivered sequence
-        number.
+        """Create the buffer. A peer that joins late passes `had`, which maps each author to the
+        sequence number of its last delivered broadcast.
         """
         self.name = name
         self._config = config
@@ -838,7 +853,9 @@ class CausalOrder:
         return self._release(broadcast)
 
     def _dependencies(self, broadcast: BroadcastMessage) -> dict[Dot, None]:
-        """Return a broadcast's listed dependencies and its author's previous broadcast."""
+        """Return the broadcasts that must be delivered before this one. These are the dependencies
+        that it lists, and the previous broadcast from the same author.
+        """
         author, number = broadcast.dot
         dependencies = dict.fromkeys(broadcast.after)
         if number > 1:
@@ -915,8 +932,8 @@ class OverlayPeer:
         return list[OverlayEffect](self.tree.wake(timer, now))
 
     def _apply_view_effects(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
-        """Update the broadcast tree for each link that was added or removed, and return the
-        membership effects together with the tree's effects.
+        """Update the broadcast tree after this peer's neighbours have changed. Return the given
+        effects, together with the effects that the update produced.
         """
         combined: list[OverlayEffect] = []
         for effect in effects:

@@ -277,7 +277,9 @@ QUESTIONS_SETTLE_US: Final = 6 * SECOND
 
 
 class ReadingOrder(Struct):
-    """Counts from a `QuestionRound` that show whether peers read answers in causal order."""
+    """The results of a `QuestionRound` experiment. The counts show how often a peer read an answer
+    before its question.
+    """
 
     questions: int = 0
     answers: int = 0
@@ -439,8 +441,8 @@ class BroadcastTrace(Struct, frozen=True):
 
 
 def depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
-    """Return each peer's distance from the source along parent links, or `NEVER` if there is no
-    path.
+    """Return each peer's depth in the tree that `parent` describes, where `source` is the root. A
+    peer that isn't connected to the root has the depth `NEVER`.
     """
     distances: list[int] = [NEVER] * len(parent)
     distances[source] = 0
@@ -483,7 +485,9 @@ class BroadcastRecorder:
         world.sent_by.clear()
 
     def finish(self, title: str, like: BroadcastTrace | None = None) -> BroadcastTrace:
-        """Return the trace of the recorded broadcast. If `like` is given, reuse its diagram layout."""
+        """Stop recording, and return a trace of how the broadcast spread. If another trace is
+        passed as `like`, the new trace reuses its diagram layout.
+        """
         names = sorted([*self._world.peers, *self._world.dead])
         numbers = {name: number for number, name in enumerate(names)}
         reached = [NEVER] * len(names)
@@ -658,8 +662,9 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
 
 
 def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
-    """Return the traces of four broadcasts: by flooding, along a healthy tree, during a mass
-    failure, and along the repaired tree.
+    """Run the overlay experiment, and return traces of how four broadcasts spread. The first
+    broadcast uses flooding. The others use the broadcast tree before, during and after the failure
+    of many peers.
     """
     result = run_overlay(PairRun(seed), peers)
     return result.flood, result.calm, result.disaster, result.after

@@ -38,8 +38,8 @@ PROGRESS_EVERY: Final = 500
 
 
 class PairCluster(SimulatedCluster):
-    """A simulated cluster of nodes n1, n2 and so on, which runs either the wrong or the right
-    design of an experiment.
+    """A simulated cluster for an experiment that compares a flawed design with a correct one. Each
+    cluster runs one of the two designs. Its nodes are named n1, n2 and so on.
     """
 
     def __init__(
@@ -50,8 +50,8 @@ class PairCluster(SimulatedCluster):
         config: Config = QUIET,
         watcher: FactWatcher | None = None,
     ) -> None:
-        """Start the nodes and wait until they agree on the ring. `watcher` receives every fact,
-        including those from startup.
+        """Start the nodes and wait until they agree on the hash ring. `watcher` is called with
+        every event that the nodes report, including those during startup.
         """
         super().__init__(World(pair_run.seed, config))
         if watcher is not None:
@@ -79,8 +79,8 @@ class PairCluster(SimulatedCluster):
         what: str = "",
         at_once: int = CONCURRENT_REQUESTS,
     ) -> list[TimedAnswer]:
-        """Send requests with `ask_all`, and report progress with the label `what`, such as "keys
-        written".
+        """Send a batch of requests and return their responses. `what` is the label for progress
+        messages, such as "keys written".
         """
 
         def report_progress(count: int) -> None:
@@ -171,7 +171,8 @@ OPEN_QUESTION: Final = {
 
 
 class QuizRooms:
-    """A client for a cluster's quiz rooms that tracks the points that were acknowledged.
+    """A client that plays quizzes on a cluster, and tracks how many points each quiz room has
+    acknowledged.
 
     Every answer is correct, is worth the same points and comes from a new player. A room's total
     can therefore be compared exactly with the acknowledged points.
@@ -204,7 +205,9 @@ class QuizRooms:
                     self.acknowledged[room] += POINTS
 
     def shown(self, at: str, room: str) -> tuple[int, RoomResponse]:
-        """Query a room through the node `at`, and return its total points and the response."""
+        """Return the total points that a quiz room reports, and the raw response. The request is
+        sent to the node `at`.
+        """
         (answer,) = self._cluster.ask_all([(at, room_call(room, {"scores": {}}, again=True))])
         response = answer.response
         if not isinstance(response, RoomResponse):

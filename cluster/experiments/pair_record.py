@@ -50,8 +50,8 @@ class PairStep(Struct, frozen=True):
 
 
 class Figure(Struct, frozen=True):
-    """One measured value. The wrong and the right design of an experiment use the same `code` for
-    the same metric.
+    """A named measurement from an experiment. When two designs are compared, their measurements of
+    the same metric have the same `code`.
     """
 
     name: str
@@ -74,8 +74,8 @@ class Quoted(Struct, frozen=True):
 
 
 class PairClaim(Struct, frozen=True):
-    """The result of checking one assertion about an experiment: the measured value, its required
-    bound and the sample size.
+    """The result of checking one assertion about an experiment. It contains the measured value, the
+    limit that the value must satisfy, and the sample size.
     """
 
     text: str
@@ -118,8 +118,8 @@ _WAY_PREFIXES: Final[dict[Way, str]] = {"wrong": "wrong way: ", "right": "right 
 
 
 def split_progress(line: str) -> tuple[Way | None, str]:
-    """Split a progress line into the design that it refers to ("wrong", "right" or None) and the
-    remaining text.
+    """Parse a progress message into a design and the remaining text. The design is "wrong" or
+    "right", depending on the message's prefix, or None if there is no such prefix.
     """
     for way, prefix in _WAY_PREFIXES.items():
         if line.startswith(prefix):
@@ -136,8 +136,8 @@ class PairRun:
         self._progress = progress
 
     def note(self, way: Way, at_us: int, text: str) -> None:
-        """Record a step that occurred `at_us` microseconds into the simulation, and report the step
-        as progress.
+        """Add a step to the experiment's log, and also show it as a progress message. `at_us` is
+        the simulated time of the step, in microseconds.
         """
         self.steps.append(PairStep(way, at_us, text))
         self.tell(way, text)
@@ -158,7 +158,7 @@ class PairOutcome(Struct, frozen=True):
 
 
 class Pair(Struct, frozen=True):
-    """A do/don't pair: a wrong design, a right design, and the experiment that compares them."""
+    """The definition of an experiment that compares a flawed design with a correct one."""
 
     name: str
     """Name of the pair, which is the name of its constant in lower case with hyphens."""

@@ -167,7 +167,10 @@ DUPLICATES_FLOODED: Final = 2
 
 
 def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
-    """Compare a full mesh and flooding with a partial view, a broadcast tree and causal order."""
+    """Run an experiment that compares ways to broadcast to many peers. The naive ways are a full
+    mesh and flooding. The scalable way gives each peer a few neighbours, sends along a tree and
+    delivers in causal order.
+    """
     result = run_overlay(run, peers)
     flood_duplicates, tree_duplicates = (
         _duplicates_per_delivery((result.flood,)),
@@ -311,7 +314,7 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
 
 
 def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
-    """Return the average number of duplicate copies per delivery."""
+    """Return how many redundant copies of a broadcast a peer received, on average."""
     delivered = sum(trace.deliveries for trace in traces)
     return round(sum(len(trace.again) for trace in traces) / delivered, 2) if delivered else 0.0
 

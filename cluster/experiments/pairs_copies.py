@@ -61,8 +61,8 @@ another node.
 
 
 class DiskLossResult(Struct):
-    """Counts of the writes that were sent to a partitioned node, and of the writes that were lost
-    when its disk was destroyed.
+    """The result of an experiment that writes to an isolated node and then destroys its disk. It
+    counts the writes that were sent and the writes that were lost.
     """
 
     acknowledged: int
@@ -210,7 +210,9 @@ ALL_PRIMARIES: Final = QUIET.ring.replicas
 
 
 class OwnerDownResult(Struct):
-    """The outcome of the writes made while an owner was down, and of the resulting hints."""
+    """The result of writing while one replica node is down. It describes the outcome of the writes,
+    and the hinted handoff to that node.
+    """
 
     acknowledged: int
     slowest_us: int
@@ -228,7 +230,9 @@ class OwnerDownResult(Struct):
 
 
 def run_one_down(run: PairRun) -> PairOutcome:
-    """Compare a strict quorum of all owners with a sloppy quorum while one owner is down."""
+    """Run an experiment that writes while one replica node is down. It compares requiring all
+    replicas to acknowledge a write with using a sloppy quorum.
+    """
     strict = _write_without_owner(run, "wrong", ALL_PRIMARIES)
     sloppy = _write_without_owner(run, "right", 0)
     writes = (KEYS, "writes")
@@ -303,7 +307,7 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
                 pass
 
     def pending_hints() -> int:
-        """Return the number of pending hints for the killed owner on all running nodes."""
+        """Return how many hinted writes the running nodes still store for the node that was killed."""
         return sum(node.hints.depth(owner) for node in cluster.running())
 
     world.watchers.append(on_fact)
@@ -375,7 +379,9 @@ REPAIR_WINDOW_US: Final = 20 * SECOND
 
 
 class RepairResult(Struct):
-    """The state of the replicas `REPAIR_WINDOW_US` after a node restarts from an old backup."""
+    """The result of restarting a node from an old backup. It describes how far the node's replicas
+    were repaired after `REPAIR_WINDOW_US`.
+    """
 
     old: int = 0
     """Number of changed keys whose replica is still stale."""
@@ -393,7 +399,9 @@ class RepairResult(Struct):
 
 
 def run_hints_alone(run: PairRun) -> PairOutcome:
-    """Compare how hinted handoff alone and anti-entropy repair ten stale replicas."""
+    """Run an experiment in which a node has stale replicas of ten keys. It compares how well they
+    are repaired with only hinted handoff, and with anti-entropy.
+    """
     hints = _OldBackupRun(run, "wrong", NO_TREES).result
     trees = _OldBackupRun(run, "right", QUIET.repair).result
     return PairOutcome(
@@ -498,8 +506,8 @@ class _OldBackupRun:
         self._measure_result()
 
     def _write(self, keys: list[bytes], value: bytes) -> None:
-        """Write a value to each key, using the context of a prior read so that it replaces the old
-        value.
+        """Overwrite each key with `value`. The keys are read first to get their causal context, so
+        that the new value replaces the old one instead of becoming a sibling.
         """
         cluster, nodes = self._cluster, self._cluster.expected
         reads = cluster.load((nodes[i % NODES], GetRequest(key)) for i, key in enumerate(keys))
@@ -534,9 +542,7 @@ class _OldBackupRun:
         return record
 
     def _count_stale(self) -> int:
-        """Count the updated keys for which the restored node stores anything other than the latest
-        value.
-        """
+        """Return how many keys are still out of date on the node that was restored from a backup."""
         copies = (self._stored_record(key).versions.siblings for key in self._changed)
         return sum([sibling.value for sibling in siblings] != [b"new"] for siblings in copies)
 
@@ -601,8 +607,9 @@ class AdditionsResult(Struct):
 
 
 def run_wall_clock(run: PairRun) -> PairOutcome:
-    """Compare a last-write-wins value against an add-wins set. Last-write-wins is run both with and
-    without clock skew.
+    """Run an experiment in which clients concurrently add elements to a set. It compares storing
+    the set as a last-write-wins value with storing it as an add-wins CRDT. The last-write-wins case
+    runs both with and without clock skew.
     """
     clock = _add_all(run, "wrong", ahead_us=AHEAD_US)
     agreeing = _add_all(run, "wrong", ahead_us=0)
@@ -666,7 +673,9 @@ class _Client:
         self.waits = False
 
     def go_on(self) -> None:
-        """Start the next addition, if any elements remain."""
+        """Send the request that adds this client's next element to the set. Do nothing if all
+        elements have been added.
+        """
         self.waits = bool(self._remaining)
         if not self.waits:
             return
@@ -748,8 +757,8 @@ def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
 
 
 def _key_on_fast_node(cluster: PairCluster) -> bytes:
-    """Return a key that the node with the fast clock owns, so that this node timestamps its own
-    writes.
+    """Return a key that is stored on the node whose clock runs ahead. That node then timestamps the
+    writes to the key with its own clock.
     """
     placement, partitions = cluster.node(FAST).placement, cluster.world.config.ring.partitions
     number = 1

@@ -74,7 +74,9 @@ class PauseResult(Struct):
 
 
 def run_missed_heartbeat(run: PairRun) -> PairOutcome:
-    """Compare a plain timeout with a suspicion period when a node pauses for two seconds."""
+    """Run an experiment in which a node pauses for two seconds. It compares two failure detectors:
+    one uses a plain timeout, and the other first marks the node as suspect.
+    """
     timeout = _measure_pause(PairCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
     suspicion = _measure_pause(PairCluster(run, "right", NODES), run.seed)
     others = (NODES - 1, "other nodes")
@@ -237,8 +239,9 @@ class BrokenLinkResult(Struct):
 
 
 def run_own_link(run: PairRun) -> PairOutcome:
-    """Compare direct and indirect probing when one link is broken. Direct probing is run both with
-    and without a suspicion period.
+    """Run an experiment in which the link between two healthy nodes is broken. It compares pinging
+    only directly with also pinging through other nodes. The direct case runs both with and without
+    a suspicion period.
     """
     direct = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE)))
     with_suspicion = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE)))
@@ -414,15 +417,17 @@ ERLANG: Final = Quoted(
 
 
 class DetectionTime(Struct):
-    """Microseconds from a fault until the first and the last survivor marked the node as dead."""
+    """The time that it took to detect a node's failure, in microseconds. It is measured for both
+    the first and the last node that marked the failed node as dead.
+    """
 
     first_us: int
     last_us: int
 
 
 def run_death_alike(run: PairRun) -> PairOutcome:
-    """Measure how quickly four kinds of failure are detected, first with one timeout for all
-    failures and then with faster detection of crashes.
+    """Measure how quickly the cluster detects four kinds of node failure. The first run uses the
+    same timeout for every kind. The second run detects crashed processes sooner.
     """
     uniform = _detect_all(run, "wrong", UNIFORM_TIMEOUT)
     adaptive = _detect_all(run, "right", QUIET)
@@ -595,7 +600,10 @@ class ProbeLoad(Struct):
 
 
 def run_asking_all(run: PairRun) -> PairOutcome:
-    """Compare all-to-all pings with SWIM's single probe, in clusters of 8 and 16 nodes."""
+    """Compare the network load of two failure detectors, in clusters of 8 and 16 nodes. In the
+    first, every node pings all others in each period. In the second (SWIM), every node pings only
+    one.
+    """
     mesh = [_measure_load(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
     few = _measure_load(run, "right", FEW)[1]
     cluster, many = _measure_load(run, "right", MANY)

@@ -179,7 +179,9 @@ def _start_cluster(run: PairRun, way: Way, architecture: ArchitectureConfig) -> 
 
 
 def _start_primary(run: PairRun, way: Way, queue_max: int) -> tuple[PairCluster, float]:
-    """Start a `primary` cluster, and return it with its measured throughput in requests per second."""
+    """Start a cluster with the `primary` architecture, and measure its throughput. Return the
+    cluster and the number of requests that it serves per second.
+    """
     founders = tuple(f"n{number}" for number in range(1, NODES + 1))
     cluster = _start_cluster(run, way, ArchitectureConfig("primary", founders, queue_max))
     puts = ((_node_for_request(i), PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
@@ -196,8 +198,8 @@ def _node_for_request(number: int) -> str:
 
 
 def _overload(cluster: PairCluster, rate: float, lasting_us: int, seed: int) -> OverloadResult:
-    """Send an open-loop load of `rate` requests per second, and measure the responses and the
-    queue.
+    """Send `rate` requests per second without waiting for responses. Return measurements of the
+    responses and of the queue length.
     """
     result, world = OverloadResult(), cluster.world
     began, end = world.now, world.now + lasting_us
@@ -296,7 +298,7 @@ class FloodSample(Struct, frozen=True):
 
 
 class FloodSeries(Struct, frozen=True):
-    """The time series of samples for one overload strategy."""
+    """The queue measurements over time for one way of handling overload, such as load shedding."""
 
     way: FlowWay
     arrive_per_s: int
@@ -320,7 +322,9 @@ class PipelineMeasures(Struct):
     pulses: list[FloodSample] = field(default_factory=list[FloodSample])
 
     def pulse(self, at_us: int) -> None:
-        """Append a sample of the current state, at most once per reporting period."""
+        """Record the current state of the pipeline's queues as a new sample. At most one sample is
+        recorded per reporting period.
+        """
         if len(self.last) < STAGES or (self.pulses and at_us - self.pulses[-1].at_us < PULSE_US):
             return
         source, middle, end = (self.last[index] for index in range(STAGES))
@@ -336,7 +340,9 @@ class PipelineMeasures(Struct):
 
     @property
     def ageing(self) -> float:
-        """Increase in the output's latency, in seconds per second of overload."""
+        """The rate at which the pipeline's latency grows during the overload. A value of 0.5 means
+        that the latency rises by half a second every second.
+        """
         return round(slope(self.ages), 2)
 
     @property
@@ -364,7 +370,9 @@ class PipelineMeasures(Struct):
 
 
 def flood_series(seed: int, lasting_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
-    """Return time series for plotting the unbounded, load-shedding and demand-driven pipelines."""
+    """Overload three pipelines, and return their queue measurements over time for plotting. The
+    pipelines use unbounded queues, load shedding and backpressure.
+    """
     run = PairRun(seed)
     ways: tuple[FlowWay, ...] = ("unbounded", "shed", "demand")
     return tuple(
@@ -461,7 +469,9 @@ def run_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
 
 
 def _flood_figures(measures: PipelineMeasures) -> tuple[Figure, ...]:
-    """Return the values that are compared between the unbounded and the demand-driven pipeline."""
+    """Return the measurements to display for one pipeline, such as its longest queue. They are used
+    to compare unbounded queues with backpressure.
+    """
     label = "no bound against demand"
     return (
         Figure(f"longest queue, {label}", measures.longest[1], "items", code="longest-queue"),

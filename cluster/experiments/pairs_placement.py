@@ -161,8 +161,8 @@ def _has_misplaced_partitions(cluster: PairCluster) -> bool:
 
 
 def _moves_on_small_ring() -> int:
-    """Return the number of replicas that a join moves between existing nodes on the demo's
-    64-partition ring.
+    """Return how many replicas move from one existing node to another when a new node joins. The
+    count is for the demo's hash ring, which has 64 partitions.
     """
     names = tuple(NodeId(f"n{number}") for number in range(1, HOLDERS + 2))
     config = DEMO.ring
@@ -204,7 +204,9 @@ OWN_BOUND: Final = 1.25
 
 
 def run_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
-    """Compare how evenly random tokens and the cluster's ring distribute the same keys."""
+    """Compare how evenly two placement methods spread keys over nodes. The first gives each node
+    random positions (tokens) on a hash ring. The second is the cluster's own partition assignment.
+    """
     run.note("wrong", 0, f"one random token for each of {NODES} nodes, drawn {DRAWS} times")
     run.note("wrong", 0, f"{keys:,} random places on the circle counted for each draw")
     cluster = PairCluster(run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1)))
@@ -265,8 +267,8 @@ def run_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
 
 
 def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
-    """Place nodes on a hash ring with random tokens, and return the busiest node's load divided by
-    the mean load. `hashes` must be sorted.
+    """Measure how unevenly keys are spread when each node has random positions (tokens) on a hash
+    ring. Return the busiest node's key count divided by the mean. `hashes` must be sorted.
     """
     circle = sorted((rng.randrange(CIRCLE), node) for node in range(NODES) for _ in range(tokens))
     key_counts = [0] * NODES
@@ -282,8 +284,8 @@ def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
 
 
 def _ring_imbalance(hashes: list[int], ring: Ring) -> float:
-    """Return the busiest node's load divided by the mean load for the given ring, counting every
-    replica.
+    """Measure how unevenly a hash ring spreads keys. Return the busiest node's key count divided by
+    the mean. Every replica of a key is counted.
     """
     key_counts = dict.fromkeys(ring.members, 0)
     for key_hash in hashes:

@@ -48,13 +48,16 @@ SETTLED_WITHIN_US: Final = 30 * SECOND
 
 
 class CoinBehaviour(QuizBehaviour):
-    """A quiz whose merge keeps one of two conflicting states arbitrarily and discards the other."""
+    """A deliberately flawed quiz. When two copies of its state conflict, it keeps an arbitrary one
+    instead of merging them.
+    """
 
     name: str = COIN
 
     def merge(self, a: Quiz, b: Quiz) -> Quiz:
-        """Return whichever state already contains all changes of the other. If the states conflict,
-        choose one by checksum.
+        """Pick one of two quiz states instead of combining them. If one state already contains all
+        changes of the other, return that state. Otherwise, return the state with the higher
+        checksum.
         """
         merged = merge_quizzes(a, b)
         if merged in (a, b):
@@ -86,7 +89,9 @@ class MergeResult(Struct):
 
 
 def run_random_twin(run: PairRun) -> PairOutcome:
-    """Compare discarding one side's room state with merging both sides after a partition."""
+    """Run an experiment in which a network partition leaves a quiz room running on both sides. It
+    compares discarding one side's state with merging the two states.
+    """
     with _register_coin_behaviour():
         discarding = _run_partition(run, "wrong", COIN)
     merging = _run_partition(run, "right", "quiz")
@@ -192,8 +197,8 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
 
 
 def _choose_minority(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
-    """Choose the two nodes for the minority side of the partition. At least one stores the room's
-    record, so that both sides know about the room.
+    """Choose two nodes to form the smaller side of a network partition. At least one of them stores
+    the quiz room's record, so that both sides know that the room exists.
     """
     node = cluster.node("n1")
     owners = set(node.placement.ring.owners[node.rooms.homes.partition(ROOM)])

@@ -107,10 +107,11 @@ class ScoreReading(Struct, frozen=True):
 
 
 class RoomVariant(ABC):
-    """Base class for the implementations of a room that stores a score per team and their total.
+    """Base class for a quiz scoreboard that concurrent tasks update and read. It stores a score per
+    team and their total.
 
-    Both an update and a read take several steps. The implementations differ in which operations can
-    interleave with those steps.
+    An update and a read each take several steps. Each subclass uses a different concurrency model,
+    which determines the operations that can run between those steps.
     """
 
     title: str
@@ -121,21 +122,25 @@ class RoomVariant(ABC):
         self.looks: list[ScoreReading] = []
 
     def serve(self) -> tuple[Task, ...]:
-        """Return the room's own background tasks. By default, there are none."""
+        """Return the background tasks that this implementation needs, such as an actor's message
+        loop. By default, there are none.
+        """
         return ()
 
     @abstractmethod
     def answer(self, answer: Answer) -> Task:
-        """Return a player's task that adds an answer to the scores."""
+        """Return a task that adds the points of a player's answer to the scores."""
 
     @abstractmethod
     def look(self) -> Task:
-        """Return a spectator's task that reads the scores and appends the reading to `looks`."""
+        """Return a task that reads the scores. The task appends its result to the list `looks`."""
 
     @property
     @abstractmethod
     def board(self) -> ScoreReading:
-        """The actual current scores, read without synchronization for use in measurements."""
+        """The current scores, read directly without synchronization. They are used only for
+        measurements.
+        """
 
     @property
     def held(self) -> int:
@@ -334,8 +339,8 @@ class ChannelRoom(PlainScoresRoom):
 
     @property
     def held(self) -> int:
-        """Number of messages that are buffered in the channels, excluding those whose sender is
-        still blocked.
+        """Number of messages that are buffered in the channels. A message doesn't count while its
+        sender is still blocked.
         """
         return max(0, len(self.given.offers) + len(self.asked.offers) - self.blocked)
 
@@ -378,8 +383,9 @@ class Transaction:
         self._written[ref] = self.get(ref) + points
 
     def commit(self) -> bool:
-        """Apply all writes atomically and return True, or return False if a value that was read has
-        changed.
+        """Try to commit the transaction, and return whether that succeeded. The commit fails if a
+        value that the transaction read has since changed. Otherwise, all writes are applied
+        atomically.
         """
         if any(ref.version != version for ref, version in self._read.items()):
             return False
@@ -475,8 +481,8 @@ class RoomHistory(Struct, frozen=True):
 
     @property
     def lost(self) -> int:
-        """Number of points that were lost. This is the shortfall of the total or of the sum of the
-        teams' scores, whichever is larger.
+        """Number of submitted points that are missing from the final scores. The stored total and
+        the sum of the teams' scores can differ, so the lower of the two is used.
         """
         board = self.last.board
         return max(self.given - board.total, self.given - sum(board.scores))

@@ -81,7 +81,9 @@ class SplitResult(Struct):
 
 
 def run_two_masters(run: PairRun) -> PairOutcome:
-    """Run the same partition and workload with timer-based failover and with majority elections."""
+    """Compare two ways to replace a master during a network partition: failover after a timeout,
+    and election by a majority. Both runs use the same partition and workload.
+    """
     timer = _SplitRun(run, "wrong", "failover").result
     majority = _SplitRun(run, "right", "majority").result
     return PairOutcome(
@@ -162,7 +164,9 @@ def _build_figures(result: SplitResult) -> tuple[Figure, ...]:
 
 
 class _SplitRun:
-    """One run of the experiment with one architecture, from cluster startup to the result."""
+    """One run of the network partition experiment. It starts a cluster of the given architecture,
+    partitions it while clients write, and measures the result.
+    """
 
     def __init__(self, run: PairRun, way: Way, kind: ArchitectureName) -> None:
         founders = tuple(f"n{number}" for number in range(1, NODES + 1))
@@ -212,7 +216,9 @@ class _SplitRun:
         return split_at, healed_at
 
     def _write(self, side: int) -> None:
-        """Write a new key from a client on the given side, and schedule that client's next write."""
+        """Write a new key from a client on one side of the network partition. Also schedule that
+        client's next write.
+        """
         world = self._cluster.world
         if not self._writing:
             return

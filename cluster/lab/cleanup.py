@@ -30,7 +30,9 @@ class Cleanup:
         self.directories: list[str] = []
 
     def handle_line(self, line: str) -> None:
-        """Apply one command line from the lab. Invalid lines are ignored."""
+        """Handle one line of input from the parent process. A line registers a directory, or
+        registers or unregisters a process. Invalid lines are ignored.
+        """
         if line.startswith("d") and len(self.directories) < REGISTERED_MAX:
             self.directories.append(line[1:])
         elif line[1:].isdigit():

@@ -66,10 +66,10 @@ def founding_architecture(kind: ArchitectureName, names: tuple[NodeId, ...]) -> 
 
 
 def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> ArchitectureConfig:
-    """Return the architecture that is stored in `root`, or store and return `wanted` if there is
-    none.
+    """Return the cluster architecture that is saved in the data directory `root`. If none is saved
+    yet, save and return `wanted`.
 
-    Every node receives the architecture and the founding members at each start. The stored founders
+    Every node receives the architecture and the founding members at each start. The saved founders
     take precedence, because changing the voters without a vote could produce two majorities that
     don't overlap.
 
@@ -109,7 +109,9 @@ def _check_architecture(
 
 
 async def join(window: Address, seed: Address) -> None:
-    """Make the node with the HTTP address `window` join a cluster through `seed`."""
+    """Ask a node to join a cluster. `window` is the node's HTTP address, and `seed` is the address
+    of an existing member.
+    """
     await await_node_response(window, LocalApiClient(window).join(seed))
 
 
@@ -149,10 +151,10 @@ async def is_serving(
 
 
 async def master_term(window: Address) -> int:
-    """Return the election term of a node that is master, or 0 if the node is not the master or
-    doesn't respond.
+    """Ask a node whether it is the master, and return its election term if so. Return 0 if the node
+    is not the master or doesn't respond.
 
-    In an architecture without terms, the master's term is 1.
+    If the architecture has no elections, the master's term is 1.
     """
     snapshot = await _snapshot(window)
     return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
@@ -227,7 +229,9 @@ class Lab:
     def __init__(
         self, options: LabOptions, facts: LabFacts, server: ForkServer | None = None
     ) -> None:
-        """Create the lab without starting any node. The lab takes ownership of `server`, if given."""
+        """Prepare the local cluster without starting any node. If a fork `server` is given, this
+        object becomes responsible for closing it.
+        """
         if not 1 <= options.nodes <= NODES_MAX:
             raise LabError(
                 f"The number of nodes must be between 1 and {NODES_MAX}, not {options.nodes}.",
@@ -301,7 +305,9 @@ class Lab:
         return False
 
     async def master(self) -> NodeId | None:
-        """Return the node that reports being master in the highest term, or None if there is none."""
+        """Return the name of the current master, or None if there is none. If several nodes report
+        being master, the one with the highest election term is returned.
+        """
         nodes = self.nodes.running()
         terms = await asyncio.gather(*(master_term(node.window) for node in nodes))
         term, _, name = max(
@@ -345,8 +351,8 @@ class Lab:
         return {node.name: node.window for node in present if node.process is not None}
 
     def addresses(self) -> tuple[NodeAddresses, ...]:
-        """Return the addresses of every node that has been started and has not left, even if it is
-        down.
+        """Return the addresses of the cluster's nodes, including nodes that are down. Nodes that
+        have left or were never started are omitted.
         """
         present = self.nodes.present()
         return tuple(
@@ -573,7 +579,9 @@ class Lab:
         self._facts.emit(ProcessObserved(name, state, process.pid, process.ready.window))
 
     def _check_not_stopped(self) -> None:
-        """Raise `LabError` if the lab has stopped, because a node started now would be orphaned."""
+        """Raise `LabError` if the local cluster has been stopped. A node that started after that
+        would never be cleaned up.
+        """
         if self._stopped:
             raise LabError("The local cluster has been stopped.", kind="lab-stopped")
 

@@ -51,8 +51,8 @@ class Demo:
     def __init__(
         self, options: DemoOptions, on_fact: OnFact, server: ForkServer | None = None
     ) -> None:
-        """Create the demo. It takes ownership of `server`, or starts its own fork server if that is
-        None.
+        """Prepare the demo cluster. `server` is the fork server that starts the nodes, and the demo
+        becomes responsible for closing it. If `server` is None, the demo starts its own.
         """
         self.options = options
         self._facts = LabFacts(on_fact)
@@ -213,13 +213,15 @@ class Demo:
         return self._schedule_audit(await self.lab.undo())
 
     async def audit(self, sample: int = 0) -> Audit:
-        """Read back `sample` acknowledged quiz answers, or all answers if `sample` is 0, and report
-        those that can't be read.
+        """Check for lost writes by reading back quiz answers that the cluster acknowledged. Report
+        the answers that can't be read. `sample` is the number of answers to check, and 0 means all.
         """
         return await self.workload.audit(sample)
 
     async def quiz(self, room: str, keep: Keep) -> str:
-        """Open a quiz room with the state retention mode `keep`, and submit answers to it."""
+        """Open a quiz room and submit answers to it. `keep` specifies how the room's state is
+        preserved if its node fails.
+        """
         if room in self._quizzes:
             raise LabError(
                 f"Room {room} is already open. Choose another name.", kind="room-already-open"
@@ -230,8 +232,8 @@ class Demo:
         return f"{room} has acknowledged {acknowledged} answers (kept: {keep})."
 
     async def count(self, room: str) -> str:
-        """Report how many of the acknowledged answers a room still contains. The room must have
-        been opened with `quiz`.
+        """Check a quiz room for lost answers. Return a message that says how many acknowledged
+        answers the room still contains. The room must have been opened with `quiz`.
         """
         if room not in self._quizzes:
             raise LabError(
@@ -294,8 +296,8 @@ class Stopping(asyncio.Event):
 
 @contextmanager
 def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
-    """Yield an event that is set when the process receives a stop signal. With `stdin_guard`, the
-    event is also set when standard input closes.
+    """Yield an event that is set when the process should stop. A stop signal sets the event. If
+    `stdin_guard` is true, closing standard input also sets it.
     """
     loop = asyncio.get_running_loop()
     stopping = Stopping()

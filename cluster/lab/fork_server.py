@@ -142,7 +142,9 @@ async def _reader(file: IO[bytes], line_bytes_max: int) -> asyncio.StreamReader:
 
 
 class ForkedProcess:
-    """The part of `asyncio.subprocess.Process` that the lab needs, for a child that asyncio did not start."""
+    """A handle to a child process that the fork server started. It implements the subset of
+    `asyncio.subprocess.Process` that the local cluster uses.
+    """
 
     def __init__(
         self,
@@ -179,7 +181,9 @@ class ForkedProcess:
 
 
 def _import_node() -> None:
-    """Import the modules that `cluster.__main__` loads lazily for a node without a secret."""
+    """Import a node's modules in advance, so that forked nodes start quickly. Modules that are only
+    needed with a cluster secret are not imported.
+    """
     prepare_fast_imports()
     import argparse  # noqa: F401
     import ctypes  # noqa: F401

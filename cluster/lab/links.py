@@ -30,7 +30,9 @@ from cluster.membership.members import Address, NodeId, natural_order
 
 
 async def set_cuts(window: Address, before: frozenset[NodeId], wanted: frozenset[NodeId]) -> None:
-    """Change the set of peers that a node is cut off from, from `before` to `wanted`."""
+    """Update the set of peers that a node cannot communicate with. `before` is the current set, and
+    `wanted` is the new set.
+    """
     if healed := before - wanted:
         await _fault(window, "heal", peers=sorted(healed))
     if severed := wanted - before:
@@ -113,7 +115,9 @@ NO_LOSS_MESSAGE: Final = (
 
 
 def loss_at_each_end(percent: int) -> float:
-    """Return the fraction that the sender and the receiver each drop for a total loss of `percent`."""
+    """Return the fraction of packets that each end of a link must drop, so that `percent` of them
+    are lost in total. Both the sender and the receiver drop packets.
+    """
     return 1 - math.sqrt(1 - percent / 100)
 
 
@@ -228,9 +232,10 @@ class LabLinks:
         return message
 
     async def sync_faults(self, *, everybody: bool = False) -> None:
-        """Send the current faults to every running node that is out of date.
+        """Send the current network fault settings to every running node that doesn't have them yet.
 
-        Raise `LabError` if all updates fail, or if any update fails and `everybody` is true.
+        Raise `LabError` if all updates fail. If `everybody` is true, a single failed update also
+        raises the error.
         """
         async with self._update_lock:
             await self._sync_nodes(everybody=everybody)
@@ -331,8 +336,8 @@ class LabLinks:
         return "The links were cut again."
 
     def _ends(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
-        """Return the node and the peers to name in the event that reports a network cut. The node
-        is the first one in `cut.side`.
+        """Return the two sides of a network cut, in the form that its event uses. The result is the
+        first node of `cut.side`, and all nodes on the other side.
         """
         side = sorted(cut.side, key=natural_order)
         others = sorted(cut.others, key=natural_order)
@@ -342,7 +347,9 @@ class LabLinks:
 async def _update_node(
     node: LabNode, severed: frozenset[NodeId], loss_fraction: float, late_ms: int
 ) -> None:
-    """Send one node the faults that have changed, and record its new state."""
+    """Bring one node's injected network faults up to date. Only the changed settings are sent, and
+    they are recorded in `node`.
+    """
     if (node.loses and not loss_fraction) or (node.late_ms and not late_ms):
         await heal_all(node.window)
         node.told, node.loses, node.late_ms = frozenset(), 0.0, 0

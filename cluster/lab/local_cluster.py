@@ -101,7 +101,9 @@ class LocalCluster:
         return f"<LocalCluster {'closed' if self._closed else ' '.join(self.nodes)}>"
 
     def close(self) -> None:
-        """Kill all nodes, close the clients from `client` and remove temporary data. Idempotent."""
+        """Kill all nodes and remove their temporary data. Clients that were created with `client`
+        are closed too. Calling this method again has no effect.
+        """
         with self._close_lock:
             if not self._closed:
                 self._closed = True

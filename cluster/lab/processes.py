@@ -44,11 +44,11 @@ BLOCKED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class CleanupProcess:
-    """A handle to the `cleanup.py` process, which cleans up when this handle is closed or the lab
-    dies.
+    """A handle to a helper process that kills leftover nodes and removes temporary directories. The
+    helper (`cleanup.py`) acts when this handle is closed or its parent process dies.
 
-    Registration is a single write to a pipe, so it takes effect even if the lab dies immediately
-    afterwards.
+    Registering a node or a directory is a single write to a pipe, so it takes effect even if the
+    parent dies immediately afterwards.
     """
 
     def __init__(self) -> None:
@@ -202,7 +202,9 @@ class NodeProcess:
         self._signal(signal.SIGTERM)
 
     async def wait(self) -> str:
-        """Wait for the process to exit, and return its fatal error, last error line or exit status."""
+        """Wait for the process to exit, and return a description of why it exited. The description
+        is its fatal error, its last line of error output, or its exit status.
+        """
         await self._process.wait()
         lines = await self._errors
         code = self._process.returncode or 0

@@ -153,8 +153,8 @@ class AnswerLedger:
 
 
 class LoadHistory(OperationLog[ClientOperation]):
-    """A log of a workload's operations. The log measures availability even if it is configured to
-    retain no operations.
+    """A log of the reads and writes that the load generator sends. The log also measures
+    availability, even if it is configured to store no operations.
     """
 
     def __init__(self, began: int, kept_max: int) -> None:
@@ -209,8 +209,8 @@ PutResult = Literal["acknowledged", "refused", "maybe"]
 
 
 class Reading(Struct, frozen=True):
-    """The result of a quorum read: the siblings' values (empty if the key is absent) and their
-    context.
+    """The result of a quorum read. It contains the key's concurrent values and their causal
+    context. There are no values if the key doesn't exist.
     """
 
     values: tuple[bytes, ...]
@@ -221,8 +221,8 @@ class PlayerConnections(Protocol):
     """The workload's connections to nodes. Network errors are returned as results, never raised."""
 
     async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
-        """Write through one node. "refused" means not applied, and "maybe" means an unknown
-        outcome.
+        """Write a value through one node, and return the outcome. The outcome "refused" means that
+        the write was not applied, and "maybe" means that it might have been.
         """
         ...
 
@@ -259,7 +259,9 @@ class WorkloadOptions(Struct, frozen=True):
 
 
 class Workload:
-    """A continuous load of quiz answers. The `nodes` callback returns the current node addresses."""
+    """A load generator that continuously writes and reads quiz answers. It calls `nodes` to get the
+    current node addresses.
+    """
 
     def __init__(
         self,
@@ -429,7 +431,9 @@ class Workload:
         self.history.end(operation, outcome, now, tuple(map(text_of, values)))
 
     def _route(self) -> list[NodeAddresses]:
-        """Return the nodes to try for one operation, round-robin, with recently failed nodes last."""
+        """Return the nodes in the order in which one request should try them. The first node
+        rotates between calls, and nodes that failed recently come last.
+        """
         nodes = list(self._nodes())
         if not nodes:
             return []

@@ -140,8 +140,8 @@ class RoomPlayers:
         await self._send(RoomRequest(room, "call", _encode({"crash": {}})))
 
     async def quiz(self, room: str, keep: Keep) -> int:
-        """Open a room with the retention mode `keep`, submit answers, and return the number of
-        acknowledged answers.
+        """Open a quiz room, submit answers to it, and return how many were acknowledged. `keep`
+        specifies how the room's state is preserved if its node fails.
 
         Raise `LabError` if the room doesn't respond.
         """

@@ -130,7 +130,9 @@ class Clients(Generic[Tried]):
         return rng.randrange(PAUSE_MAX_US)
 
     def asking(self, name: str, operation: Tried) -> object:  # noqa: ARG002
-        """Prepare for an attempt. The return value is passed to `answered` with the response."""
+        """A hook that runs just before a request is sent to a node. Its return value is later
+        passed to `answered`, together with the response.
+        """
         return None
 
     def answered(self, operation: Tried, response: Response | None, asked: object) -> None:
@@ -149,7 +151,9 @@ class Clients(Generic[Tried]):
     def attempt(
         self, operation: Tried, request: Request, rng: Random, then: Callable[[Tried], None]
     ) -> None:
-        """Retry a request until it succeeds or must not be retried, and then call `then` once."""
+        """Send a request, and retry it after failures. `then` is called once, when the request has
+        succeeded or can no longer be retried.
+        """
 
         def after_attempt(_operation: Tried) -> None:
             may_repeat = operation.repeatable or not operation.unsure
@@ -176,7 +180,9 @@ class Clients(Generic[Tried]):
     def ask(
         self, name: str, operation: Tried, request: Request, then: Callable[[Tried], None]
     ) -> None:
-        """Make one attempt on one node, and call `then` once on the response or the timeout."""
+        """Send a request to one node, without retries. `then` is called once, when the response
+        arrives or the request times out.
+        """
         finished = False
 
         def finish() -> None:
@@ -225,7 +231,9 @@ AMOUNT_MAX: Final = 9
 
 
 class KeyOperation(TriedOperation):
-    """An operation on a key. For a set, `value` is the element to remove or the first one to add."""
+    """A client's read, write or update of one key. If the key contains a set, `value` is the
+    element to remove, or the first of the elements to add.
+    """
 
     amount: int = 0
     """The increment of a counter, or the number of elements to add to a set."""
@@ -278,7 +286,9 @@ class KeyLog(OperationLog[KeyOperation]):
         )
 
     def updates(self, key: str) -> list[KeyOperation]:
-        """Return the updates of a counter or a set, or an empty list for a plain key."""
+        """Return the operations that changed a key that contains a counter or a set. For any other
+        key, return an empty list.
+        """
         changes = self.changes.get(key, [])
         return changes if changes and changes[0].kind in UPDATES else []
 
@@ -428,8 +438,8 @@ class MixedClients(KeyClients):
             self._update(self.history.ask(client, "add", key, self.now, amount=amount), rng)
 
     def _remove_element(self, client: int, rng: Random, read: KeyOperation) -> None:
-        """Remove one element from a set, chosen at random from those that `read` returned. Do
-        nothing if the set was empty.
+        """Send a request that removes a random element from a set. The element is chosen from the
+        result of the earlier `read`. If the set was empty, no request is sent.
         """
         typed_value = typed(read.read) if read.outcome == "ok" and read.read is not None else None
         elements = typed_value[1] if typed_value is not None else None

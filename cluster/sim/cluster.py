@@ -61,7 +61,9 @@ class TimedAnswer(Struct, frozen=True):
 
 
 class SimulatedCluster:
-    """The set of nodes that should be running in one simulation."""
+    """A view of a simulation as a cluster. It tracks which nodes should be running, and checks
+    whether they have converged.
+    """
 
     def __init__(self, world: World, expected: list[str] | None = None) -> None:
         """Wrap a simulation. `expected` lists the nodes that should be running.
@@ -122,9 +124,8 @@ class SimulatedCluster:
         return ring.members == build_layout(config.architecture, config.ring, names).members
 
     def one_master(self) -> bool:
-        """Return whether exactly one node leads and no node follows another master.
-
-        For a masterless cluster, return whether no node leads.
+        """Return whether the nodes agree on a single master. In a masterless cluster, return
+        whether no node acts as master.
         """
         rules = [node.policy.rule() for node in self.running()]
         followed = {rule.master for rule in rules if rule.master}
@@ -147,7 +148,9 @@ class SimulatedCluster:
         )
 
     def copies(self, key: bytes) -> dict[NodeId, Versions | None]:
-        """Return the versions of a key that each of its owners has on disk."""
+        """Return the versions of a key that are on disk, for each node that should store a replica
+        of the key.
+        """
         ring = self.running()[0].placement.ring
         partition = partition_of(key, ring.partitions)
         versions_by_owner: dict[NodeId, Versions | None] = {}
@@ -157,7 +160,7 @@ class SimulatedCluster:
         return versions_by_owner
 
     def differing(self, keys: Iterable[bytes]) -> list[bytes]:
-        """Return the keys whose owners store different versions."""
+        """Return those of the given keys whose replicas are not identical."""
         different: list[bytes] = []
         for key in keys:
             first, *others = self.copies(key).values()

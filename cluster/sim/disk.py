@@ -112,8 +112,8 @@ class Disk:
         self._reported.clear()
 
     def crash(self, *, committed: bool) -> None:
-        """Simulate a crash of the node. `committed` specifies whether the commit in progress
-        survives.
+        """Discard the writes that are not yet durable, as a crash would. If `committed` is true,
+        the commit that was in progress completes first.
         """
         if committed and not self.full:
             for persist in self._committing:
@@ -122,7 +122,9 @@ class Disk:
         self._visible = self.durable
 
     def wipe(self) -> None:
-        """Erase the disk, including its boot epoch."""
+        """Erase all data on the disk, and reset the counter that identifies the node's latest start
+        (its epoch).
+        """
         self.epoch = self.commits = 0
         self.durable = self._visible = Tables()
         self._corrupt.clear()
@@ -160,7 +162,9 @@ class Disk:
     # --- commits -------------------------------------------------------------------------------
 
     def persist(self, persist: Persist) -> bool:
-        """Queue writes and make them visible. Return whether the caller must start a commit."""
+        """Queue writes for the next commit. Reads see the writes immediately. Return True if the
+        disk was idle, in which case the caller must start a commit.
+        """
         self._visible.apply(persist.writes)
         self._queued.append(persist)
         return not self._committing and len(self._queued) == 1
@@ -171,8 +175,8 @@ class Disk:
         return bool(self._committing)
 
     def end(self) -> tuple[int, list[int]]:
-        """Finish the commit. Return the highest write token that is now durable, and the tokens of
-        the writes that were rejected.
+        """Finish the commit that is in progress. Each batch of writes is identified by a number.
+        Return the highest number that is now durable, and the numbers of the rejected batches.
         """
         batch, self._committing = self._committing, []
         if not self.full:
@@ -186,7 +190,7 @@ class Disk:
 
     @property
     def waiting(self) -> bool:
-        """Whether writes are queued behind the commit that just ended."""
+        """Whether any writes are waiting for the next commit."""
         return bool(self._queued)
 
     def _make_durable(self, persist: Persist) -> None:

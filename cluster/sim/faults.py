@@ -34,8 +34,8 @@ from cluster.sim.world import EPOCH_US, RandomStreams, World
 
 
 class Episode(Struct, frozen=True):
-    """One fault with its start time and duration, in microseconds from the start of the fault
-    phase.
+    """One scheduled fault in a simulation. Its start time and duration are in microseconds, and the
+    start is relative to the beginning of fault injection.
     """
 
     number: int
@@ -59,7 +59,7 @@ class Episode(Struct, frozen=True):
         return self.at + self.lasts
 
     def line(self) -> str:
-        """Format the episode as one line with its number, time, kind and target."""
+        """Format the fault as one line of text, with its number, time, kind and target."""
         peers = f" {' '.join(self.peers)}" if self.peers else ""
         amount = f" {self.amount}" if self.amount else ""
         span = f"{self.at / SECOND:7.3f} s for {self.lasts / SECOND:.3f} s"
@@ -72,8 +72,8 @@ def node_names(nodes: int) -> list[str]:
 
 
 def victims(options: WorldOptions) -> tuple[str, ...]:
-    """Return the nodes that faults may cause to lose data. Their number is one less than the write
-    quorum, so that one replica of every write survives.
+    """Choose the nodes that are allowed to lose data in this simulation. There is one fewer of them
+    than the write quorum, so at least one replica of every write survives.
     """
     rng = RandomStreams(options.seed).stream("victims")
     all_names = node_names(options.nodes)
@@ -161,11 +161,11 @@ class DiskLoss(Struct, frozen=True):
 
 
 class EpisodeInjector:
-    """The component that injects and heals the fault episodes of a simulation.
+    """Injects the scheduled faults into a simulation, and heals them when they end.
 
-    Episodes can overlap, so the state of processes, links, disks and clocks is always recomputed
-    from the active episodes. The injector emits the same facts as the lab, so incident analysis
-    treats simulated and real faults alike.
+    Faults can overlap, so the state of processes, links, disks and clocks is always recomputed from
+    the active faults. The injector emits the same events as a local cluster of real processes, so
+    incident analysis treats simulated and real faults alike.
     """
 
     def __init__(self, world: World, episodes: tuple[Episode, ...]) -> None:
@@ -203,11 +203,11 @@ class EpisodeInjector:
             self._emit_process_state(name, "running")
 
     def set_episodes(self, episodes: tuple[Episode, ...]) -> None:
-        """Replace the episodes to run. Call this before `schedule_episodes`."""
+        """Replace the list of faults to inject. Call this before `schedule_episodes`."""
         self._episodes = episodes
 
     def schedule_episodes(self) -> None:
-        """Schedule all episodes relative to the current time."""
+        """Schedule the injection of all faults. Their start times are counted from now."""
         start = self._world.now
         for episode in self._episodes:
             self._world.at(start + episode.at, lambda e=episode: self.begin(e))
@@ -224,10 +224,10 @@ class EpisodeInjector:
         self._world.network.conditions = LinkConditions(latency_us=conditions.latency_us)
 
     def clean_kills(self, settled_us: int, within_us: int) -> list[tuple[int, Episode]]:
-        """Return the node kills that didn't overlap with any other fault, each with its time.
+        """Return the node kills that happened while no other fault was active, each with its time.
 
-        A kill qualifies if no other fault was active from `settled_us` before the kill until
-        `within_us` after it, and the node stayed down for that long.
+        No other fault may be active from `settled_us` before the kill until `within_us` after it.
+        The node must also stay down until the end of that period.
         """
         return [
             (at, kill)
@@ -265,9 +265,7 @@ class EpisodeInjector:
     # --- episodes ------------------------------------------------------------------------------
 
     def begin(self, episode: Episode) -> None:
-        """Inject the fault of an episode now. If the episode's duration is 0, the fault stays
-        active until `end` is called.
-        """
+        """Inject a fault now. If its duration is 0, the fault stays active until `end` is called."""
         if self._finished:
             return
         self._active[episode.number] = episode
@@ -277,14 +275,14 @@ class EpisodeInjector:
             self._world.after(episode.lasts, partial(self.end, episode.number))
 
     def end(self, number: int) -> bool:
-        """Heal an episode's fault. Return False if the episode is no longer active."""
+        """Heal the fault with the given number. Return False if that fault is no longer active."""
         episode = self._active.pop(number, None)
         if episode is not None:
             SIMULATED_FAULTS[episode.kind].end(self, episode)
         return episode is not None
 
     def in_force(self) -> tuple[Episode, ...]:
-        """Return the active episodes, in the order in which they started."""
+        """Return the active faults, in the order in which they started."""
         return tuple(self._active.values())
 
     # --- processes -----------------------------------------------------------------------------
@@ -381,8 +379,9 @@ class EpisodeInjector:
         world.after(REVIVE_US, lambda: self._request_forget(episode))
 
     def _on_forget_response(self, name: str, response: Response | None) -> None:
-        """Record the node's data as lost if the `forget` command got no response, because the
-        command may still have succeeded.
+        """Handle the response to a `forget` command, which permanently removes a node. If no
+        response arrived, the command might still have succeeded, so the node's data is recorded as
+        lost.
         """
         if response is None:
             self._record_loss(name, "forget")
@@ -398,8 +397,8 @@ class EpisodeInjector:
         self._down.setdefault(episode.subject, set()).add(episode.number)
 
     def restart(self, episode: Episode) -> None:
-        """Restart the node that the fault targets, unless another active fault requires it to stay
-        down.
+        """Restart a node at the end of a fault. The node stays down if another active fault also
+        requires that.
         """
         name = episode.subject
         self._down[name].discard(episode.number)
@@ -424,8 +423,8 @@ class EpisodeInjector:
         self._update_pause(name)
 
     def _follow_restore_procedure(self, name: str) -> None:
-        """Pass `--restored` at the next start of a node whose data directory was rejected as stale,
-        as an operator would.
+        """Arrange for a node to start with `--restored` next time. This imitates what an operator
+        does after a node rejects its data directory as out of date.
         """
         if self._world.config.architecture.kind == "majority":
             self._restored[name] = self._world.host(name).disk.commits
@@ -440,9 +439,7 @@ class EpisodeInjector:
             self._start(episode.subject)
 
     def remove_joined_node(self, episode: Episode) -> None:
-        """Permanently remove the node that was added by a `join` episode, by making it leave the
-        cluster.
-        """
+        """Undo a `join` fault by asking the added node to leave the cluster permanently."""
         name = episode.subject
         if not self._finished and name not in self._leaving and self._world.host(name).running:
             self._leaving.append(name)
@@ -472,7 +469,7 @@ class EpisodeInjector:
     # --- links, disks, clocks ------------------------------------------------------------------
 
     def inject_link_fault(self, episode: Episode) -> None:
-        """Apply the episode's network fault: a cut, a partition, a delay or packet loss."""
+        """Inject a network fault: a cut link, a partition, a delay or packet loss."""
         self._emit_injected(episode.kind, episode.subject, self._peers(episode))
         self._update_links()
 
@@ -504,7 +501,7 @@ class EpisodeInjector:
         self._update_clock(episode.subject)
 
     def heal_clock(self, episode: Episode) -> None:
-        """Remove the episode's clock skew. The correction takes effect at the node's next boot."""
+        """Remove an injected clock skew. The node sees the corrected time after its next restart."""
         self._update_clock(episode.subject)
         self._emit_healed("skew", episode.subject)
 

@@ -43,7 +43,8 @@ from cluster.store.versions import Context, Sibling, Versions, was_ever_written
 
 
 class SimConfig(Struct, frozen=True):
-    """Recovery deadlines for a healed simulation, and limits for shrinking (`cluster.sim.trial`).
+    """Limits for a simulation test. They set how quickly the cluster must recover after its faults
+    are healed, and how much work goes into minimizing a failed run (`cluster.sim.trial`).
 
     The deadlines apply to the demo profile and the named fault schedules. Raising a deadline can
     hide a slow recovery.
@@ -116,7 +117,7 @@ class InvariantBrokenError(Exception):
 
 
 class Injected(Protocol):
-    """The part of the fault injector that invariants query."""
+    """The interface through which the invariant checks find out which faults were injected."""
 
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
         """Return whether a node's disk has lost its copy of `key` at or after the time `since`."""
@@ -144,8 +145,8 @@ class InvariantContext(Struct, frozen=True):
         return [n for n in op.proof if self.faults.lost_since(n, op.invoked, op.key.encode())]
 
     def excused(self, op: KeyOperation) -> bool:
-        """Return whether a write is exempt from the durability checks, because faults destroyed a
-        write quorum of its replicas.
+        """Return whether it is acceptable for this write to be lost. That is the case if injected
+        faults destroyed at least as many of its replicas as the write quorum.
         """
         return len(self.lost(op)) >= self.write_quorum
 
@@ -253,8 +254,8 @@ class AnswerInvariant(Invariant):
         self.judge_key(op.key, response.versions, f"read {op.number}")
 
     def judge_key(self, key: str, versions: Versions, where: str) -> None:
-        """Check the concurrent values (siblings) of an ordinary key. `TypedValueInvariant` checks
-        counters and sets.
+        """Check that the values returned for a key are valid. Counters and sets are skipped,
+        because `TypedValueInvariant` checks them.
         """
         if self.log.updates(key):
             return
@@ -277,7 +278,9 @@ class AnswerInvariant(Invariant):
                 self._check_concurrent(key, sibling, op, versions, where)
 
     def judge_all(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
-        """Check that no read returned the value of a write that was later reported as rejected."""
+        """Check that no client read a value from a rejected write. This runs at the end, because a
+        write can be rejected after the read.
+        """
         for number in self.found:
             op = self.log.operations[number]
             if op.outcome == "failed":
@@ -305,11 +308,12 @@ class AnswerInvariant(Invariant):
 
 
 class AbsenceInvariant(Invariant):
-    """Checks that a read never reports a key as absent while a write quorum has it on disk.
+    """Checks that a read doesn't return "not found" for a key that a write quorum of nodes has on
+    disk.
 
-    The quorum is counted among the key's owners on the responding node's ring. If the response
-    lists no unreachable nodes, it is counted among all members, including those not yet on the
-    ring. In a simulation without failures, no write may be missed.
+    Normally, only the nodes that own the key count, according to the responding node's hash ring.
+    If the response lists no unreachable nodes, all members count, including those not yet on the
+    ring. In a simulation without failures, a read may not miss any write.
     """
 
     name = "absences"
@@ -422,8 +426,8 @@ class DeletionInvariant(Invariant):
         )
 
     def _has_versions(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
-        """Return whether a node's disk stores all of these versions, or might have stored them
-        before it lost data.
+        """Return whether a node's disk stores the given versions of a key. Also return True if the
+        node has lost data to a fault, because it might have stored them before that.
         """
         host = self.world.hosts[name]
         record = host.disk.record(drop.partition, drop.key)
@@ -436,7 +440,8 @@ Dot = tuple[str, int]
 
 
 class DotInvariant(Invariant):
-    """Checks that a dot (actor, counter) of a key never identifies two different writes.
+    """Checks that two different writes to a key never get the same version identifier. The
+    identifier is a dot, which is a pair of actor and counter.
 
     Version vectors depend on this. A replica must not reuse a dot after a disk loss, a restart or a
     rejected write (Riak's kv679).
@@ -503,7 +508,9 @@ class TypedValueInvariant(Invariant):
     # --- checks during the workload ------------------------------------------------------------
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
-        """Check that a read of a counter or a set returned a possible value."""
+        """Check that the value read from a counter or a set is consistent with the updates that
+        clients sent.
+        """
         changes = self.log.updates(op.key)
         if not changes:
             return
@@ -551,8 +558,8 @@ class TypedValueInvariant(Invariant):
         certain: list[KeyOperation],
         where: str,
     ) -> None:
-        """Check that a counter's total is possible, given the increments that were definitely
-        applied and those with an unknown outcome.
+        """Check that a counter's total is within the possible range. The total must include all
+        increments in `certain`, and may include any of those in `unknown`.
         """
         known = sum(op.amount for op in certain)
         low = known + sum(min(op.amount, 0) for op in unknown)
@@ -573,7 +580,9 @@ class TypedValueInvariant(Invariant):
     def _check_elements_were_added(
         self, key: str, present: frozenset[str], changes: list[KeyOperation], where: str
     ) -> None:
-        """Check that every element of a set comes from an addition that may have been applied."""
+        """Check that a set contains only elements that a client added. An addition with an unknown
+        outcome counts too.
+        """
         adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.elements}
         for element in sorted(present):
             op = adder_by_element.get(element)
@@ -642,8 +651,8 @@ class TypedValueInvariant(Invariant):
                 )
 
     def _may_have_seen(self, removal: KeyOperation, added: KeyOperation) -> bool:
-        """Return whether the removal of a set element might have observed its addition. This is
-        always true if either operation is unacknowledged.
+        """Return whether a request to remove a set element might have seen the request that added
+        it. If either request was not acknowledged, the answer is always True.
         """
         after, before = removal.after, added.after
         return after is None or before is None or covers(after, before)
@@ -705,7 +714,9 @@ class FactInvariant(Invariant):
         self._rings: dict[tuple[tuple[NodeId, ...], int, int], RingTable] = {}
 
     def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
-        """Return a node's own current incarnation, or None if it is not running with this epoch."""
+        """Return the incarnation number that a node currently uses for itself. `epoch` identifies
+        one start of the node. Return None if the node has since stopped or restarted.
+        """
         host = self.world.hosts.get(name)
         if host is None or host.node is None or host.node.epoch != epoch:
             return None
@@ -874,7 +885,9 @@ class IncidentInvariant(Invariant):
         return [i for i in self.incident_log.incidents if not i.ended]
 
     def trouble(self) -> str:
-        """Describe the first incident that is still open, or return "" if there is none."""
+        """Return a description of the first failure from which the cluster has not yet recovered.
+        Return "" if there is none.
+        """
         for incident in self.open():
             waits = [f"{s.name} is waiting for {s.waiting_on}" for s in incident.stages if s.open]
             return (
@@ -884,8 +897,8 @@ class IncidentInvariant(Invariant):
         return ""
 
     def before_heal(self) -> None:
-        """Check that all nodes detected each crash in time, unless the crash overlapped with
-        another fault.
+        """Check that all nodes detected each crash in time. Crashes that overlapped with another
+        fault are skipped.
         """
         if not self.judged.only_kills:
             return
@@ -982,8 +995,8 @@ class SurvivalInvariant(Invariant):
 
 
 def _superseded(changes: list[KeyOperation]) -> set[int]:
-    """Return the operation numbers of the writes that might have been overwritten, directly or
-    indirectly, by a later write or delete.
+    """Return the operation numbers of the writes that might have been overwritten. A write counts
+    if a later write or delete had seen it, either directly or through a chain of other writes.
     """
     superseded: set[int] = set()
     for op in reversed(changes):  # An operation can only have seen earlier ones.

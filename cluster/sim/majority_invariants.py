@@ -71,8 +71,8 @@ class LinearizabilityInvariant(Invariant):
 
 
 class TermInvariant(Invariant):
-    """Checks that each election term has at most one master, and that the master's followers are
-    configured with the same founding members.
+    """Checks that each election term has at most one master. It also checks that a master and its
+    followers are configured with the same founding members.
     """
 
     name = "terms"

@@ -66,8 +66,8 @@ def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]
 
 
 class ManualRequests:
-    """Sends a user's reads and writes to a simulation, and identifies the events that those
-    requests cause.
+    """Sends reads and writes that a user enters to a simulated cluster. It also recognizes the
+    events that those requests cause.
     """
 
     def __init__(self, world: World) -> None:

@@ -29,7 +29,9 @@ Link = tuple[NodeId, NodeId]
 
 
 class LinkConditions(Struct, frozen=True):
-    """The baseline behaviour of all links. Fractions range from 0 to 1."""
+    """The latency and reliability of the simulated network when no fault is injected. Fractions
+    range from 0 to 1.
+    """
 
     latency_us: tuple[int, int] = (150, 1_500)
     """Minimum and maximum normal one-way latency."""
@@ -105,8 +107,8 @@ class Network:
         self._slow[a, b] = late_us
 
     def lossy(self, a: NodeId, b: NodeId, fraction: float) -> None:
-        """Drop this fraction of the traffic from `a` to `b`, or the baseline loss if that is
-        higher.
+        """Make the link from `a` to `b` drop this fraction of its packets. If the network's normal
+        loss rate is higher, that rate applies instead.
         """
         self._lossy[a, b] = fraction
 
@@ -142,7 +144,9 @@ class Network:
         return (due,)
 
     def stream(self, a: NodeId, b: NodeId, now: int) -> int:
-        """Return the arrival time of a stream packet, or 0 if a cut drops it."""
+        """Return the time at which a TCP packet from `a` arrives at `b`. Return 0 if the link is
+        cut.
+        """
         link = (a, b)
         if self._cuts and link in self._cuts:
             return 0
@@ -196,8 +200,8 @@ class HungStreams:
         """Links whose connection timed out and has not been reestablished."""
 
     def keep(self, host: Host, target: Host, packet: Received) -> bool:
-        """Queue a TCP packet if its link is cut or has a backlog. Return whether the packet was
-        queued.
+        """Hold back a TCP packet that cannot be delivered yet, and return whether it was held. A
+        packet is held if its link is cut, or if earlier packets are still waiting.
         """
         link = host.name, target.name
         waiting = self._waiting.get(link)

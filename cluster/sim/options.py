@@ -40,7 +40,9 @@ CLOSING_ROOM_PERIOD: Final = 9
 
 
 class SimulatedRoom(Struct, frozen=True):
-    """A room in a simulation, with its retention mode and whether its host closes and reopens it."""
+    """The settings of one quiz room in a simulation. They specify how the room's state is
+    preserved, and whether a client closes and reopens the room.
+    """
 
     name: str
     keep: Keep
@@ -53,7 +55,9 @@ class SimulatedRoom(Struct, frozen=True):
 
 
 class RoomsDrawn(Struct, frozen=True):
-    """The randomly chosen parameters of a simulation's room workload."""
+    """The numbers of quiz rooms and of their clients in a simulation, and related settings. The
+    values are chosen at random.
+    """
 
     count: int = 0
     hosts: int = 0
@@ -64,7 +68,9 @@ class RoomsDrawn(Struct, frozen=True):
     moves_parallel: int = 0
 
     def rooms(self) -> list[SimulatedRoom]:
-        """Return all rooms. Each room's number determines its retention mode."""
+        """Return the settings of every simulated quiz room. A room's position in the list
+        determines how its state is preserved.
+        """
         rooms: list[SimulatedRoom] = []
         for number in range(1, self.count + 1):
             special: dict[int, Keep] = {
@@ -193,13 +199,13 @@ class WorldOptions(Struct, frozen=True):
 
     @property
     def gentle(self) -> bool:
-        """Whether the schedule has only membership changes and no failures."""
+        """Whether the simulation is free of failures. Nodes may still join and leave."""
         return self.faults in ("calm", "churn", "multiply")
 
     @property
     def architecture(self) -> ArchitectureConfig:
-        """The cluster's architecture, which is `majority` for the `voters` fault schedule and
-        `masterless` for all other schedules.
+        """The architecture of the simulated cluster. It is `masterless`, except that the `voters`
+        fault schedule tests the `majority` architecture.
         """
         if self.faults != "voters":
             return DEMO.architecture

@@ -59,7 +59,9 @@ class RoomOperation(TriedOperation):
 
 
 def right(room: str, number: int) -> int:
-    """Return the correct choice for a question, which depends only on the room and the number."""
+    """Return the index of the correct answer to a quiz question. The index is computed from the
+    room's name and the question's number.
+    """
     return (len(room) + number) % CHOICES
 
 
@@ -71,7 +73,9 @@ class RoomListener(Protocol):
     """A listener for every request to a room and its response."""
 
     def asks(self, node: str, room: str) -> object:
-        """Record the start of an attempt. The return value is passed to `told` with the response."""
+        """Record that a client is about to send a request to a room. The return value is later
+        passed to `told`, together with the response.
+        """
         ...
 
     def told(self, asked: object, op: RoomOperation, response: RoomResponse) -> None: ...
@@ -139,7 +143,9 @@ class RoomClients(Clients[RoomOperation]):
         question: int = 0,
         points: int = 0,
     ) -> None:
-        """Start an operation. If `again` is true, it is idempotent and can be retried."""
+        """Record a new client operation and send its request to a room. `again` marks the request
+        as idempotent, which allows retries.
+        """
         op = RoomOperation(
             number=0,
             client=self._numbers[who],
@@ -255,12 +261,16 @@ class RoomClients(Clients[RoomOperation]):
     # --- responses ------------------------------------------------------------------------------
 
     def patience_us(self, operation: RoomOperation) -> int:
-        """Return the timeout for an attempt, which is shorter if the request can still be retried."""
+        """Return how many microseconds the client waits for a response. The client waits less if it
+        can still retry the request.
+        """
         hurried = operation.repeatable and operation.tries < self.tries_max
         return RETRY_TIMEOUT_US if hurried else ROOM_TIMEOUT_US
 
     def asking(self, name: str, operation: RoomOperation) -> object:
-        """Notify the listener of an attempt, and return the listener's state for that attempt."""
+        """Notify the listener that a request is about to be sent. Return the value that the
+        listener wants to receive with the response.
+        """
         return self._listener.asks(name, operation.key)
 
     def answered(self, operation: RoomOperation, response: Response | None, asked: object) -> None:

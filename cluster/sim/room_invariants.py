@@ -36,8 +36,8 @@ ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEsca
 
 
 class RoomTry(Struct, frozen=True):
-    """A node's state when a request to a room starts: the node's current boot, and the highest
-    fencing token that it has returned for the room.
+    """A snapshot of a node, taken just before a request to a room. It identifies the node's current
+    process, and the highest fencing token that the process has returned for that room.
     """
 
     life: Life
@@ -190,7 +190,8 @@ ROOM_LIST_RETRY_US: Final = 100 * MS
 
 
 class RoomPlacementInvariant:
-    """Checks that after healing, every open room runs once on its home node and all nodes agree.
+    """Checks that every open room runs on exactly one node after the faults are healed. That node
+    must be the one to which the room is assigned, and all nodes must agree on it.
 
     A room counts as open if its opening was acknowledged, its host never closes it, and its
     supervisor has not given up. No room may have two processes, and every timed question must have
@@ -263,14 +264,14 @@ class RoomPlacementInvariant:
         ]
 
     def settled(self, nodes: list[Node]) -> bool:
-        """Return whether every open room has exactly one process, and that process is serving on
-        the room's home node.
+        """Return whether all open rooms are running in the right place. Each room must have exactly
+        one process, which serves requests on the node to which the room is assigned.
         """
         return not self.trouble(nodes)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """Describe the first room that isn't running exactly once on its home node, or return "" if
-        there is none.
+        """Return a description of the first room that is missing, duplicated or on the wrong node.
+        Return "" if every room runs in the right place.
         """
         open_rooms = set(self.open)
         for room in self._clients.rooms:
@@ -499,8 +500,8 @@ class RoomsUnderTest:
         self.tokens.on_fact(fact)
 
     def trouble(self, nodes: list[Node]) -> str:
-        """Describe the first room that isn't running exactly once on its home node, or return "" if
-        there is none.
+        """Return a description of the first room that is missing, duplicated or on the wrong node.
+        Return "" if every room runs in the right place.
         """
         return self.names.trouble(nodes)
 
@@ -510,8 +511,8 @@ class RoomsUnderTest:
             self.names.look(calm=calm)
 
     def judge(self, nodes: list[Node]) -> None:
-        """Check the room lists and the scores, after all faults are healed and all rooms have
-        settled.
+        """Run the final checks on the rooms: all nodes must list the same rooms, and the scores
+        must be correct. Call this after all faults are healed and the rooms have recovered.
         """
         if not self.any:
             return

@@ -96,8 +96,8 @@ BETWEEN_US: Final = (2 * SECOND, 5 * SECOND)
 
 
 class ReportedFailure(Struct, frozen=True):
-    """A failure that was reported for another system, and the schedule that reproduces its
-    conditions.
+    """A publicly reported bug in another distributed system, together with a fault schedule that
+    recreates the same conditions here.
     """
 
     reports: tuple[str, ...]
@@ -128,7 +128,9 @@ def _splits(options: WorldOptions, rng: Random) -> list[Episode]:
 
 
 def _long_splits(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate long partitions that let each half stabilize, separated by long fault-free periods."""
+    """Generate long network partitions, so that each half of the cluster has time to stabilize.
+    Long fault-free periods separate the partitions.
+    """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
@@ -139,7 +141,9 @@ def _long_splits(options: WorldOptions, rng: Random) -> list[Episode]:
 
 
 def _removals(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate episodes in which two nodes leave one after the other and later rejoin."""
+    """Generate membership changes in which two nodes leave the cluster one after the other, and
+    later rejoin.
+    """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
@@ -170,7 +174,9 @@ def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
 
 
 def _crashes(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate bursts in which most nodes crash and restart, some of them while they are joining."""
+    """Generate short periods during which most nodes crash and restart. Some nodes crash while they
+    are still joining the cluster.
+    """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
     while at < options.lasting_us:
@@ -343,8 +349,8 @@ def _episodes(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episo
 
 
 def _swizzles(options: WorldOptions, every_us: int, rng: Random) -> list[Episode]:
-    """Generate FoundationDB's "swizzle-clog": isolate nodes one by one, then reconnect them in
-    random order.
+    """Generate faults that disconnect nodes one by one, and then reconnect them in random order.
+    FoundationDB calls this pattern "swizzle-clogging".
     """
     episodes: list[Episode] = []
     at = int(rng.expovariate(1) * every_us)

@@ -64,7 +64,7 @@ class Broken(Struct, frozen=True):
 
 
 class Result(Struct, frozen=True):
-    """The outcome and statistics of one trial."""
+    """The outcome and statistics of one simulation test."""
 
     options: WorldOptions
     digest: str
@@ -94,7 +94,9 @@ Place = tuple[NodeId, str]
 
 
 class LivenessPhase:
-    """The phase of a trial that heals all faults and checks that the cluster recovers."""
+    """The last phase of a simulation test. It heals all faults and checks that the cluster
+    recovers.
+    """
 
     def __init__(
         self,
@@ -140,8 +142,9 @@ class LivenessPhase:
     def _await_step(
         self, step: str, problem: Callable[[], str], within_us: int, judge: str = "liveness"
     ) -> None:
-        """Run the simulation until `problem` returns "". Raise `InvariantBrokenError` after
-        `within_us`.
+        """Run the simulation until one step of the recovery is complete. `problem` describes what
+        is still wrong, and returns "" when the step is complete. Raise `InvariantBrokenError` if
+        that takes longer than `within_us`.
         """
         world = self._cluster.world
         start = world.now
@@ -358,7 +361,9 @@ def run_trial(options: WorldOptions, progress: Progress | None = None) -> Result
 
 
 class TrialOrder(Struct, frozen=True):
-    """A request to run the trial for one seed."""
+    """The parameters for running one simulation test, such as the random seed and the fault
+    schedule.
+    """
 
     seed: int
     faults: FaultsName
@@ -402,11 +407,12 @@ ShrinkProgress = Callable[[int, Result], None]
 
 
 class Shrink:
-    """A search for a shorter schedule that violates the same invariant.
+    """Minimizes a failed simulation, by searching for a smaller one that violates the same
+    invariant.
 
     The search first tries fewer nodes, because that generates a different simulation, and then
-    fewer rooms and a shorter time. It then applies delta debugging (Zeller and Hildebrandt 2002) to
-    the episodes. The number of runs is limited, so the result may not be minimal.
+    fewer rooms and a shorter time. It then removes faults by delta debugging (Zeller and
+    Hildebrandt 2002). The number of runs is limited, so the result may not be minimal.
     """
 
     def __init__(
@@ -436,8 +442,8 @@ class Shrink:
         return self.order, self.best
 
     def _fails(self, order: TrialOrder) -> bool:
-        """Run a candidate simulation. If it violates the same invariant, keep it as the best
-        candidate and return True.
+        """Run a smaller simulation, and return whether it violates the same invariant as the
+        original. If it does, it is saved as the smallest failing case so far.
         """
         if self._tries_left <= 0 or self.best.broken is None:
             return False
@@ -499,7 +505,7 @@ def trial_worker(hash_seed: str) -> TrialWorker:
 
 
 class RunDifference(Struct, frozen=True):
-    """The first difference between two runs of the same seed."""
+    """The first point at which two simulations diverged, although they used the same random seed."""
 
     digests: tuple[str, str]
     index: int
@@ -535,10 +541,11 @@ def first_difference(
 
 
 class Sweep:
-    """A context manager that runs many trials on a pool of worker processes.
+    """A context manager that runs many simulation tests on a pool of worker processes.
 
-    The two runs of a seed use different `PYTHONHASHSEED` values, which exposes any dependence on
-    hash order. If their digests differ, the sweep reports the first input at which they diverge.
+    Each seed can be run twice to check that the simulation is deterministic. The two runs use
+    different `PYTHONHASHSEED` values, which exposes any dependence on hash order. If their
+    checksums differ, the first input at which they diverge is reported.
     """
 
     def __init__(self, jobs: int, *, twice: bool) -> None:
@@ -556,8 +563,9 @@ class Sweep:
     def play(
         self, orders: list[TrialOrder]
     ) -> Iterator[tuple[TrialOrder, TrialAnswer, RunDifference | None]]:
-        """Run the requested simulations. As each one finishes, yield its parameters, its result and
-        any difference between its repeated runs.
+        """Run the requested simulations, and yield a tuple as each one finishes. The tuple contains
+        the parameters, the result, and the first difference between two runs of the same seed. The
+        difference is None if none was found.
         """
         first: dict[int, TrialAnswer] = {}
         for order, answer in self._pool.play(*[orders] * self._runs):

@@ -29,8 +29,8 @@ RANDOM_KINDS: Final[tuple[LastingFault, ...]] = ("kill", "pause", "isolate", "re
 
 
 class _Roles(NamedTuple):
-    """The founding nodes of a cluster, divided into a bare majority that receives the writes and a
-    minority that misses them.
+    """The assignment of nodes to groups for a fault scenario. The smallest possible majority of the
+    founding nodes receives the writes. The remaining minority misses them.
     """
 
     victim: str
@@ -40,8 +40,8 @@ class _Roles(NamedTuple):
 
 
 def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Generate a scenario in which the minority nodes first start while one majority node is wiped
-    and the other majority nodes are down.
+    """Generate faults that test a cluster whose minority nodes start late. When those nodes first
+    start, one node of the majority has lost its disk, and the rest of the majority is down.
     """
     at += SECOND
     away = rng.randint(*AWAY_US)
@@ -53,8 +53,8 @@ def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
 
 
 def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Generate a scenario in which a node is restored from a backup with `--restored`, while every
-    node that knows of its latest writes is down.
+    """Generate faults that restore a node from an old backup and start it with `--restored`. At
+    that time, every node that knows about its latest writes is down.
     """
     age, away = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
     return [
@@ -65,8 +65,8 @@ def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
 
 
 def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Generate a scenario in which a node is restored from a backup without `--restored`. The other
-    nodes that store its writes are reachable, but have restarted.
+    """Generate faults that restore a node from an old backup and start it without `--restored`. The
+    other nodes that store its latest writes have restarted, but are reachable.
     """
     age = rng.randint(100 * MS, 600 * MS)
     return [
@@ -77,8 +77,9 @@ def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episo
 
 
 def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Generate a scenario in which a node is restored from a backup without `--restored`. The other
-    nodes that store its writes are down, but the minority nodes probed the node before the restore.
+    """Generate faults that restore a node from an old backup and start it without `--restored`. The
+    other nodes that store its latest writes are down. The remaining nodes missed those writes, but
+    they probed the node before the restore.
     """
     age, away = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
     return [
@@ -89,8 +90,9 @@ def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Epi
 
 
 def _change_founders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
-    """Generate a scenario that misconfigures the minority nodes with a different list of founding
-    members, starts any nodes that this list adds, and partitions the cluster.
+    """Generate faults that test conflicting configurations. The minority nodes get a different list
+    of founding members, and any additional nodes on that list are started. The network is also
+    partitioned.
     """
     founders = [*roles.holders, roles.victim, *roles.behind]
     added = rng.choice(([], node_names(len(founders) + 2)[-2:]))
@@ -115,8 +117,8 @@ SCENARIOS: Final[tuple[Callable[[_Roles, int, Random], list[Episode]], ...]] = (
 
 
 def draw_voter_episodes(options: WorldOptions, rng: Random) -> list[Episode]:
-    """Generate the faults of the `voters` schedule for one seed. The faults are not yet numbered or
-    sorted.
+    """Generate the faults that test majority elections (the `voters` schedule). The seed selects
+    the scenario. The returned faults are not yet numbered or sorted.
     """
     scenario = SCENARIOS[options.seed % len(SCENARIOS)]
     names, needed = node_names(options.nodes), options.nodes // 2 + 1

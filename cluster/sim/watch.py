@@ -84,7 +84,7 @@ ROOM_EVERY_US: Final = 400 * MS
 
 
 class AnswerEntry:
-    """The expected state of one key."""
+    """The clients' record of one key, which is used to check what a read of that key should return."""
 
     def __init__(self) -> None:
         self.context: Context = {}
@@ -95,7 +95,7 @@ class AnswerEntry:
 
 
 class QuizClients(KeyClients):
-    """The quiz workload of an interactive simulation."""
+    """Simulated clients that write and read quiz answers while a user watches the simulation."""
 
     late_counts = False
 
@@ -148,7 +148,9 @@ class QuizClients(KeyClients):
             self._write(self._turn % KEYS_MAX)
 
     def write(self) -> None:
-        """Write one additional answer to a key that has no write in progress."""
+        """Send one extra write, in addition to the steady workload. The write stores a quiz answer
+        under the next key that isn't already being written.
+        """
         for _ in range(KEYS_MAX):
             self._turn += 1
             if not self._ledger[self._turn % KEYS_MAX].busy:
@@ -196,7 +198,9 @@ class QuizClients(KeyClients):
         self.attempt(op, GetRequest(_key(index).encode()), self._rng, then)
 
     def pause_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
-        """Return the pause before a retry, which is nonzero only after a rejection."""
+        """Return how many microseconds to wait before retrying a request. The client waits only if
+        the node rejected the request, and otherwise retries immediately.
+        """
         return REFUSED_PAUSE_US if operation.refused else 0
 
     def _emit_totals(self) -> None:
@@ -224,7 +228,9 @@ class QuizClients(KeyClients):
             self.audit()
 
     def audit(self) -> None:
-        """Start reading back a sample of the acknowledged answers."""
+        """Start a check for lost writes. The check reads back a random sample of the quiz answers
+        that the cluster acknowledged.
+        """
         indexes = [
             i for i, e in enumerate(self._ledger) if e.acknowledged is not None and not e.busy
         ]
@@ -255,9 +261,10 @@ class QuizClients(KeyClients):
         self._send_to_room(RoomRequest(room, "call", b'{"crash": {}}'), lambda _response: None)
 
     def quiz(self, room: str, keep: Keep, then: Callable[[int], None]) -> None:
-        """Open a quiz room with the retention mode `keep`, and submit answers to it.
+        """Open a quiz room and submit answers to it. `keep` specifies how the room's state is
+        preserved if its node fails.
 
-        `then` receives the number of acknowledged answers.
+        `then` is called with the number of acknowledged answers.
         """
         requests = short.short_quiz(room, keep)
         replies: list[bytes] = []
@@ -378,8 +385,8 @@ class Play(Struct, frozen=True, tag="play"):
 
 
 class StepOnce(Struct, frozen=True, tag="step"):
-    """A command that advances the simulation by one step: either until the next reported fact, or
-    by one internal event.
+    """A command that advances the simulation by one step. A step either runs until the next event
+    that is reported to the user, or processes one internal event.
     """
 
     by: Literal["fact", "event"]
@@ -398,9 +405,10 @@ class ManualFault(Struct, frozen=True, tag="act"):
 
 
 class Rewind(Struct, frozen=True, tag="rewind"):
-    """A command that restarts the simulation and replays the user's actions up to the time `to`.
+    """A command that moves the simulation back to the time `to`. The simulation restarts from the
+    beginning and replays the user's actions up to that time.
 
-    Subsequent `Play` commands advance the replay. Later actions are discarded.
+    Subsequent `Play` commands advance the replay. Actions after `to` are discarded.
     """
 
     to: int
@@ -418,7 +426,9 @@ RejectionCode = Literal[
 
 
 class WatchAnswer(Struct, frozen=True):
-    """The response to a command."""
+    """The simulation's response to a command. It includes the current simulated time and the new
+    events.
+    """
 
     now: int
     """Current simulated time, in microseconds."""
@@ -715,8 +725,8 @@ class WatchedWorld:
         return True
 
     def _pace(self, took_ns: int, within_ns: int) -> None:
-        """Adjust how much time is simulated between two checks of the real clock, based on how long
-        the last interval took.
+        """Adjust the size of a simulation step, so that the real clock is checked often enough. The
+        step shrinks if the last one was slow, and grows if it was fast.
         """
         least, largest = SLICE_US
         if took_ns * 8 > within_ns:
@@ -725,8 +735,8 @@ class WatchedWorld:
             self._slice_us = min(largest, self._slice_us * 2)
 
     def step(self, order: StepOnce) -> None:
-        """Advance the simulation by one step: either until the next reported fact, or by one
-        internal event.
+        """Advance the simulation by one step. Depending on `order`, a step either runs until the
+        next event that is reported to the user, or processes one internal event.
         """
         self._thin = 1
         until = perf_counter_ns() + order.within_us * 1_000
@@ -741,7 +751,9 @@ class WatchedWorld:
         self.world.until(is_done, STEP_MAX_US)
 
     def act(self, act: ManualFault | ManualRequest) -> str:
-        """Apply a manual fault or request now. Raise `FaultRefusedError` if it is invalid."""
+        """Inject a fault or send a client request on the user's behalf. Raise `FaultRefusedError`
+        if the action is invalid.
+        """
         # Run all events that are due now first, so that the result doesn't depend on the steps by
         # which this time was reached.
         self.world.run(self.world.now)
@@ -754,17 +766,17 @@ class WatchedWorld:
         return message
 
     def take(self) -> list[Fact]:
-        """Return the facts that were collected since the last call."""
+        """Return the events that were collected since the last call, and clear the buffer."""
         facts, self.facts = self.facts, []
         return facts
 
     # --- reporting -------------------------------------------------------------------------------
 
     def calm(self) -> bool:
-        """Return whether the cluster is stable enough to check for lost writes, with no active
-        faults and no pending transfers or hints.
+        """Return whether the cluster is stable enough to check for lost writes. No fault may be
+        active, and all partition transfers and hinted handoffs must be complete.
 
-        Joins and completed leaves don't count as faults.
+        A node that has joined or finished leaving doesn't count as a fault.
         """
         nodes = {name: self.world.host(name).node for name in self.faults.expected}
         episodes = self.faults.in_force()
@@ -778,7 +790,9 @@ class WatchedWorld:
         )
 
     def _emit_sample(self) -> None:
-        """Emit the list of sampled nodes and cluster-wide counts, once per second."""
+        """Emit a summary of the cluster once per second. The summary contains cluster-wide counts,
+        and lists the sample of nodes whose events are reported.
+        """
         self.world.after(SECOND, self._emit_sample)
         running = [host.name for host in self.world.hosts.values() if host.running]
         views = Counter(self._views[name] for name in running if name in self._views)
@@ -804,8 +818,9 @@ class WatchedWorld:
             self.world.after(0, lambda: self._request_snapshot(payload.subject))
 
     def _should_omit(self, fact: Fact) -> bool:
-        """Return whether to omit a fact because it is redundant or concerns a node that is not
-        sampled.
+        """Return whether to leave an event out of the simulation's output. Only a sample of the
+        nodes is reported, so events about other nodes are omitted. Redundant events are omitted
+        too.
         """
         payload, sampled_nodes = fact.payload, self._sampled_nodes
         assert sampled_nodes is not None
@@ -838,7 +853,9 @@ class WatchedWorld:
 
 
 def sample_evenly(names: Sequence[str], count: int) -> list[str]:
-    """Return `count` evenly spaced names, including the first and the last."""
+    """Select `count` names at evenly spaced positions in the list. The first and the last name are
+    always included.
+    """
     last = len(names) - 1
     return [names[index * last // (count - 1)] for index in range(count)]
 

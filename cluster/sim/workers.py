@@ -51,7 +51,9 @@ class WorkerDiedError(Exception):
 
 
 class WorkFailedError(Exception):
-    """An expected failure in a worker's function, which is raised again in the parent process."""
+    """An expected error that occurred while a worker process handled a request. The error is sent
+    to the parent process and raised there.
+    """
 
 
 # --- parent side -----------------------------------------------------------------------------------
@@ -124,7 +126,9 @@ class WorkerProcess(Generic[Request, Reply]):
         return self.take(tell)
 
     async def answer(self, request: Request, tell: ProgressCallback | None = None) -> Reply:
-        """Send a request and await the response. After a cancellation, the caller must call `end`."""
+        """Send a request to the worker and await its response. If this call is cancelled, the
+        caller must stop the worker with `end`.
+        """
         import asyncio
 
         loop = asyncio.get_running_loop()

@@ -264,13 +264,17 @@ class World:
         return host
 
     def reuse_address(self, name: str, of: str) -> None:
-        """Give the host `name` the addresses of the former host `of`, as a DHCP server might."""
+        """Give the host `name` the network addresses that the host `of` used before. This simulates
+        a DHCP server that reassigns an address.
+        """
         new, former = self.host(name), self.host(of)
         new.address, new.window = former.address, former.window
         self._by_address[new.address] = new
 
     def start(self, name: str, seeds: tuple[str, ...] = (), *, restored: bool = False) -> None:
-        """Start a node with its host's existing disk. `restored` corresponds to `--restored`."""
+        """Start a node on the named host, using the data that is already on its disk. If `restored`
+        is true, the node behaves as if started with `--restored`.
+        """
         host = self.host(name)
         assert host.node is None, f"{name} is already running"
         host.boots += 1
@@ -295,8 +299,8 @@ class World:
         self._feed(host, booted)
 
     def kill(self, name: str, *, silent: bool = False) -> None:
-        """Kill a node's process. If `silent` is true, its machine fails too, so peers see only
-        timeouts.
+        """Kill a node's process. If `silent` is true, the whole machine fails. Peers then see
+        timeouts instead of closed connections.
         """
         host = self.host(name)
         if host.node is None:
@@ -347,8 +351,8 @@ class World:
         self.host(name).paused = True
 
     def resume(self, name: str) -> None:
-        """Resume a paused node, which handles its buffered input and overdue timers in random
-        order.
+        """Resume a paused node. The node then handles the messages and timers that accumulated
+        during the pause, in random order.
         """
         host = self.host(name)
         if not host.paused:
@@ -393,7 +397,9 @@ class World:
                 self._fire(host, timer, due, local - due)
 
     def skew(self, name: str, offset_us: int, drift_ppm: int) -> None:
-        """Set a host's clock offset, which applies from its next boot, and its drift."""
+        """Make a host's clock inaccurate. The drift applies immediately, and the offset applies
+        when the node next starts.
+        """
         clock: Clock = self.host(name).clock
         clock.offset_us = offset_us
         clock.drift(self.now, drift_ppm)
@@ -403,7 +409,9 @@ class World:
         self.ask(name, LeaveCommand(), lambda _response: None)
 
     def emit(self, payload: Payload) -> None:
-        """Emit a fact that doesn't come from a node, such as an injected fault."""
+        """Publish an event that comes from the simulator instead of a node, such as the report of
+        an injected fault.
+        """
         self._fact_count += 1
         fact = Fact(FAULT_SOURCE, 1, self._fact_count, self.now, self.now, payload)
         for watcher in self.watchers:
@@ -426,8 +434,8 @@ class World:
         self.now = max(self.now, until)
 
     def until(self, condition: Callable[[], bool], limit_us: int) -> bool:
-        """Run until the condition is true or `limit_us` has passed, and return the condition's
-        value.
+        """Run the simulation until `condition` is true, for at most `limit_us` microseconds. Return
+        whether the condition became true.
         """
         end = self.now + limit_us
         if self._process_events(end, condition):
@@ -614,7 +622,7 @@ class World:
             self.after(RESET_US, lambda: self._notify_refused(host, target, boot))
 
     def deliver(self, host: Host, target: Host, packet: Received) -> None:
-        """Send a packet on the stream between two running nodes."""
+        """Send a packet from one running node to another over their simulated TCP connection."""
         due = self.network.stream(host.name, target.name, self.now)
         if due:
             self._arrive(target, packet, due)
