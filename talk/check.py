@@ -83,15 +83,20 @@ class DeckReport(Struct, frozen=True):
 
 
 def slide_order(deck: Deck) -> list[int]:
-    """Return the indexes of all slides that aren't skipped, with question and appendix slides last."""
+    """Return the indexes of the slides in the order in which they are checked.
+
+    The main slides come first, followed by the appendix and the slides that answer audience
+    questions. Skipped slides are omitted.
+    """
     shown = [index for index, slide in enumerate(deck.slides) if not slide.still]
     extra = [p for p in shown if deck.slides[p].question or deck.slides[p].appendix]
     return [p for p in shown if p not in extra] + extra
 
 
 def claimed_experiments(deck: Deck, only: int | None = None) -> list[str]:
-    """Return the names of the experiments that have claims in the deck, or only on the slide at
-    index `only`.
+    """Return the names of the experiments whose results the slide deck makes claims about.
+
+    If `only` is given, consider only the slide at that index.
     """
     names: dict[str, None] = {}
     for slide in deck.slides if only is None else (deck.slides[only],):
@@ -152,8 +157,9 @@ async def check(
 
 
 def _add_unplayed_claims(slide: Slide, judgements: tuple[Judgement, ...]) -> tuple[Judgement, ...]:
-    """Return a slide's claim results, with an "unknown" result added for each claim whose
-    experiment never ran.
+    """Return a slide's claim results, including results for experiments that never ran.
+
+    A claim about such an experiment gets the result "unknown".
     """
     seen = {j.claim.pair for j in judgements}
     missing = [c for c in slide.claims if c.pair and c.pair not in seen]
@@ -224,7 +230,11 @@ def _has_more_steps(performance: Performance) -> bool:
 
 
 def _has_pending_condition(performance: Performance) -> bool:
-    """Return whether a cue still waits for its `at` condition, or a claim can't be evaluated yet."""
+    """Return whether the current slide is still waiting for a condition.
+
+    This is the case if a scripted cue hasn't started because its `at` condition isn't true yet, or
+    if a claim can't be evaluated yet.
+    """
     if performance.slide_claims is not None and performance.slide_claims.has_undecided_end_claims:
         return True
     return any(

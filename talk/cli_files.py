@@ -28,8 +28,10 @@ if TYPE_CHECKING:
 
 
 def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
-    """Raise `CommandError` if an output file isn't writable or would overwrite an input or another
-    output.
+    """Check the output paths that were given on the command line.
+
+    Raise `CommandError` if a path isn't writable, or if writing to it would overwrite an input file
+    or another output file.
     """
     from talk.rehearsal import experiment_results_path
 
@@ -203,8 +205,10 @@ def open_recorded_backend(deck: Deck, path: Path, *, real: bool) -> RecordedBack
 
 
 def attach_fallback(deck: Deck, performance: Performance) -> None:
-    """Load the recording that the presenter can switch to if the live demo fails, if the deck has
-    one. Display a loading error as a notice.
+    """Load the deck's backup recording, if there is one.
+
+    The presenter can switch to this recording if the live demo fails. If the recording can't be
+    loaded, the error is displayed as a notice.
     """
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import open_recording

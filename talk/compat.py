@@ -23,8 +23,10 @@ def paint_name(frame: Any, scene: Any, node: Any, at: Any, room: int, rows: int)
 
 
 def instead(word: str, known: Iterable[str], *, most: int = 40) -> str:
-    """Return a hint for a misspelled keyword: the closest known keyword, or else a list of all
-    known keywords if there are at most `most`.
+    """Return a hint for a misspelled keyword.
+
+    The hint suggests the most similar known keyword. If none is similar, the hint lists all known
+    keywords, provided that there are at most `most`.
     """
     names = list(known)
     if near := get_close_matches(word, names, n=1, cutoff=0.6):

@@ -61,8 +61,10 @@ class Shot(Struct, frozen=True):
 
 
 class ShotCollector:
-    """Collects the state of each slide step while `talk.check.check` runs, and renders those states
-    as screenshots.
+    """Takes a screenshot of each step of each slide.
+
+    The collector saves the state of each step while `talk.check.check` runs, and renders the saved
+    states afterward.
     """
 
     def __init__(
@@ -136,7 +138,10 @@ class _TalkClock:
         self._visit = 0
 
     def seconds(self, performance: Performance) -> int:
-        """Return the seconds since the second slide was entered. This must be called at every step."""
+        """Return the talk's elapsed time in seconds, counted from the start of the second slide.
+
+        The caller must call this method at every step of the talk.
+        """
         director = performance.director
         if director.visit != self._visit:
             self._before_us, self._visit = self._before_us + self._slide_us, director.visit
@@ -271,7 +276,9 @@ def _figure_html(shot: Shot) -> str:
 
 
 def _text_html(slide: Slide) -> str:
-    """Return a slide's text as HTML, because the large font in screenshots can't be searched or
+    """Return a slide's text as HTML.
+
+    The export includes this text because the large font in a screenshot can't be searched or
     copied.
     """
     parts: list[str] = []
@@ -309,8 +316,9 @@ SIZE: Final = (120, 36)
 
 
 class PageExport:
-    """The output of `--export`: an HTML page, whose animations are computed during the check, or a
-    notebook.
+    """Exports a talk as an HTML page or a notebook, for `--export`.
+
+    The page's animations are computed while the deck is being checked.
     """
 
     def __init__(self, deck: Deck, args: argparse.Namespace) -> None:

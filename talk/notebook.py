@@ -72,8 +72,9 @@ def _find_mix_project(blocks: Iterable[Block]) -> Path | None:
 
 
 def _program_source(project: Path) -> str:
-    """Return Elixir code that defines all modules in a list, so that their bytecode can be sent to
-    other nodes.
+    """Return Elixir code that defines all of a project's modules and collects them in a list.
+
+    The notebook uses the list to send the modules' bytecode to other nodes.
     """
     files = sorted((project / "lib").rglob("*.ex"))
     program = ",\n\n".join(file.read_text("utf-8").strip() for file in files)
@@ -81,7 +82,10 @@ def _program_source(project: Path) -> str:
 
 
 def _example_script(block: Block) -> Path:
-    """Return the path of the script that becomes the runnable cell below an Elixir excerpt."""
+    """Return the path of the example script for an Elixir code excerpt.
+
+    The notebook shows this script as a runnable cell below the excerpt.
+    """
     file = Path(block.file)
     project = next((folder for folder in file.parents if (folder / "mix.exs").exists()), file)
     return project / "try" / f"{file.stem}.exs"

@@ -207,8 +207,10 @@ class Rehearsal:
         self._last_us = max(self._last_us, now + self._offset_us)
 
     def _write(self, write: Callable[[], None]) -> None:
-        """Perform a write. An error such as a full disk stops the recording without interrupting
-        the talk.
+        """Call `write` to add data to the recording.
+
+        If the write fails, for example because the disk is full, recording stops and the talk
+        continues.
         """
         if self.trouble:
             return

@@ -56,7 +56,9 @@ continue.
 
 
 class DeckCommand(Struct, frozen=True):
-    """A comment command and its argument, which is a string or a list of strings."""
+    """A command that is written as an HTML comment in a slide deck, such as `<!-- pause -->`. Its
+    argument is a string or a list of strings.
+    """
 
     name: str
     value: Value = ""
@@ -170,8 +172,8 @@ def parse_settings(
 ) -> list[DeckSetting]:
     """Parse a YAML mapping into settings, and reject keys that aren't in `known`.
 
-    The settings are nested under the key `what`, unless `loose` is set, in which case they are at
-    the top level.
+    By default, the settings are read from under the key that `what` names. If `loose` is set, they
+    are read from the top level.
     """
     document = _load_yaml(source, text, line)
     loaded = document if loose or not _is_map(document) else document.get(what)
@@ -215,8 +217,10 @@ class _RejectedYamlError(Exception):
 
 
 class _BoundedLoader(yaml.BaseLoader):
-    """A YAML loader that rejects deep nesting, aliases that multiply the content, and escaped
-    control characters.
+    """A YAML loader that guards against malicious input.
+
+    The loader rejects deep nesting, aliases that expand to too much content, and escaped control
+    characters.
     """
 
     def __init__(self, text: str) -> None:

@@ -26,12 +26,16 @@ _HINT_LINES_MAX: Final = 2_000
 
 
 class CutError(Exception):
-    """An excerpt doesn't exist or is ambiguous. The message is meant to follow the file name."""
+    """Raised if a requested excerpt of a source file doesn't exist or is ambiguous.
+
+    The caller puts the file name before the message, as in "app.py has 10 lines, ...".
+    """
 
 
 def extract_block(text: str, begins: str) -> tuple[str, ...]:
-    """Return the block whose first line starts with `begins`. Raise `CutError` unless exactly one
-    line matches.
+    """Return the block of source code whose first line starts with the text `begins`.
+
+    Raise `CutError` if no line or more than one line matches.
     """
     lines = text.expandtabs(4).splitlines()
     prefix = _normalize_spaces(begins)

@@ -180,7 +180,7 @@ _OPERATOR_SUGGESTIONS: Final = {"==": "=", "≥": ">=", "=>": ">=", "≤": "<=",
 
 
 class MeasureSignature(Protocol):
-    """The attributes of a measure that the parser needs."""
+    """The information that the parser needs about a cluster metric: its arguments and its unit."""
 
     @property
     def args(self) -> Sequence[str]:
@@ -320,7 +320,10 @@ _OPTION: Final = re.compile(r"([a-z][a-z0-9-]*)=(\S+)")
 def parse_live(
     source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None
 ) -> Live:
-    """Parse a live diagram. `pairs` has the valid experiment names, or is None to accept any name."""
+    """Parse the name and arguments of a live diagram, such as `ring` or `pair two-masters`.
+
+    `pairs` contains the valid experiment names. If `pairs` is None, any name is accepted.
+    """
     if not words:
         raise source.error(line, f"missing diagram name; {suggest_keyword('', LIVES)}")
     kind = LIVES.get(words[0])
@@ -395,8 +398,10 @@ ALIAS: Final = re.compile(r"[a-z][a-z0-9-]*")
 
 
 class BlockContext(Struct, frozen=True):
-    """The source file and the valid names for parsing a block. If a set of names is None, any name
-    is accepted.
+    """The context for parsing a block of a slide deck: the source file, and the names of the valid
+    metrics and experiments.
+
+    If a collection of names is None, any name is accepted.
     """
 
     source: DeckSource
@@ -407,8 +412,9 @@ class BlockContext(Struct, frozen=True):
 
     @contextmanager
     def collect_errors(self) -> Generator[None]:
-        """Record a `DeckError` from the `with` block and continue, or re-raise it if errors aren't
-        being collected.
+        """Catch a `DeckError` in the `with` block and record it, so that parsing can continue.
+
+        If this context doesn't collect errors, the error propagates.
         """
         try:
             yield
@@ -476,8 +482,10 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
 
 
 def _is_need(words: list[DeckWord]) -> bool:
-    """Return whether a line of a `cue` block describes the required cluster (`start` or `start
-    nodes=5`). In contrast, `start n4` is an action that starts one node.
+    """Return whether a line of a `cue` block declares the cluster that the slide requires.
+
+    `start` and `start nodes=5` are such declarations. `start n4` isn't, because it is an action
+    that starts one node.
     """
     rest = [word.text for word in words[1:]]
     return words[0] == DeckWord("start") and all("=" in word or word == "fresh" for word in rest)

@@ -38,7 +38,9 @@ class DeckLimitError(Exception):
 
 
 class DeckBudget:
-    """Counts the resources that one deck has used."""
+    """Tracks a slide deck's size while it is parsed, such as its characters and lines, and enforces
+    the size limits.
+    """
 
     def __init__(self) -> None:
         self._used = dict.fromkeys(DECK_LIMITS, 0)

@@ -138,8 +138,8 @@ def strip_stage_directions(notes: str) -> str:
 def speaking_time_summary(deck: Deck) -> str:
     """Return a summary that compares the estimated speaking time with the planned time.
 
-    The summary lists slides whose notes exceed their plan. It is empty if the deck has no notes or
-    no plan.
+    The summary lists each slide whose notes take longer to read aloud than planned. The summary is
+    empty if the deck has no notes or no planned times.
     """
     main_slides = [slide for slide in deck.slides if is_in_main_sequence(slide)]
     spoken, planned = (
@@ -255,8 +255,10 @@ def _check_claims(slide: Slide) -> Iterator[Complaint]:
 
 
 def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
-    """Return whether a claim would pass trivially, because it checks that the nodes agree right
-    after a fault, before any node can have detected the fault.
+    """Return whether a slide's claim that the nodes agree is checked too early to prove anything.
+
+    Right after a fault, the nodes still agree simply because none of them has detected the fault
+    yet.
     """
     condition = claim.predicate
     if (
@@ -271,7 +273,10 @@ def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
 
 
 def _check_trigger_nodes(slide: Slide, actions: list[Act], need: Need) -> Iterator[Complaint]:
-    """Yield a warning for each cue whose trigger depends on a node that no action affects."""
+    """Yield a warning for each scripted cue that might never start.
+
+    Such a cue waits for a condition on a node, but no action affects that node.
+    """
     affects_all_nodes = any(act.verb in ("partition", "undo", "heal") for act in actions)
     touched = {name for act in actions for arg in act.args for name in arg.split(",")}
     for cue in slide.cues:
@@ -291,8 +296,9 @@ def _node_arguments(condition: Predicate | None) -> Iterator[str]:
 
 
 def _requires_event(condition: Predicate | None) -> bool:
-    """Return whether a condition needs a nonzero value, which implies that some event must occur
-    first.
+    """Return whether a condition can only become true after some event has occurred.
+
+    This is the case if the condition requires a nonzero value, as `suspecting n4 >= 1` does.
     """
     return condition is not None and condition.relation in (">", ">=", "=") and condition.bound != 0
 

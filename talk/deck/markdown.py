@@ -73,13 +73,17 @@ def line_of(node: SyntaxTreeNode) -> int:
 
 
 def language(node: SyntaxTreeNode) -> str:
-    """Return the language of a fenced block, which ends at the first space or `+`."""
+    """Return the language name of a fenced code block. Anything after the first space or `+` is
+    ignored.
+    """
     info = node.info.split()
     return info[0].split("+")[0] if info else ""
 
 
 def styled_lines(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], ...]:
-    """Return the source lines of a paragraph or heading, each split into runs of one style."""
+    """Return the lines of a Markdown paragraph or heading. Each line is a sequence of (text, style)
+    pairs.
+    """
     lines: list[list[Run]] = [[]]
     line = line_of(node)
     for inline in node.children:
@@ -116,8 +120,8 @@ def _append_inline(
 
 
 def _merge_runs(runs: list[Run]) -> tuple[Run, ...]:
-    """Merge adjacent runs that have the same style, and strip whitespace from both ends of the
-    line.
+    """Merge adjacent pieces of text that have the same style. Also strip whitespace from both ends
+    of the line.
     """
     merged: list[Run] = []
     for text, style in runs:

@@ -69,10 +69,9 @@ class Live(Struct, frozen=True):
 
 
 class Predicate(Struct, frozen=True):
-    """A condition that compares a measure with a bound, such as `suspecting n4 >= 1` or `views =
-    1`.
+    """A condition that compares a cluster metric with a threshold, such as `views = 1`.
 
-    Cues wait for predicates, and claims are evaluated with them.
+    A slide uses such conditions to wait for a cluster state and to verify its claims.
     """
 
     measure: str
@@ -91,13 +90,14 @@ When = Literal["always", "within", "at"]
 
 
 class DeckClaim(Struct, frozen=True):
-    """An assertion about the cluster that a slide displays, together with the condition that
-    verifies it.
+    """An assertion that a slide makes about the cluster, with the condition that verifies the
+    assertion.
 
-    A claim is timed from the first action of the cue named by `alias`, or from the start of that
-    cue if it has no actions. Without an alias, it is timed from when the slide was entered. `when`
-    selects the rule:
+    `alias` names the cue (a scripted sequence of steps) from which the claim is timed. Timing
+    starts at the cue's first action, or at the cue's start if it has no actions. Without an alias,
+    timing starts when the slide is entered.
 
+    `when` selects the rule:
     - `always`: the condition must hold at every moment from then on.
     - `within`: the condition must hold at some moment within `within_us`.
     - `at`: the condition is evaluated once, as soon as it can be measured. The alias "end" means
@@ -134,7 +134,9 @@ class Trigger(Struct, frozen=True):
 
 
 class Act(Struct, frozen=True, tag="act"):
-    """A cue step that acts on the cluster. `verb` is a key of `talk.deck.vocabulary.VERBS`."""
+    """A scripted action on the cluster, such as `kill n4`. `verb` is a key of
+    `talk.deck.vocabulary.VERBS`.
+    """
 
     verb: str
     args: tuple[str, ...] = ()
@@ -147,8 +149,9 @@ class Act(Struct, frozen=True, tag="act"):
 
 
 class Wait(Struct, frozen=True, tag="wait"):
-    """A cue step that waits until a condition is true. The cue is late if that takes longer than
-    `within_us`.
+    """A step in a slide's script that waits until a condition is true.
+
+    The step is reported as late if it waits for more than `within_us` microseconds.
     """
 
     predicate: Predicate
@@ -159,7 +162,7 @@ class Wait(Struct, frozen=True, tag="wait"):
 
 
 class Hold(Struct, frozen=True, tag="hold"):
-    """A cue step that waits for the presenter's key press."""
+    """A step in a slide's script that waits until the presenter presses a key."""
 
     line: int = 0
 
@@ -172,7 +175,9 @@ class Say(Struct, frozen=True, tag="say"):
 
 
 class Show(Struct, frozen=True, tag="show"):
-    """A cue step that switches to another live diagram, or hides the diagram if `live` is None."""
+    """A step in a slide's script that switches to another live diagram. If `live` is None, the step
+    hides the diagram.
+    """
 
     live: Live | None
     line: int = 0
@@ -186,7 +191,7 @@ class Freeze(Struct, frozen=True, tag="freeze"):
 
 
 class Sleep(Struct, frozen=True, tag="sleep"):
-    """A cue step that waits for `us` microseconds of cluster time."""
+    """A step in a slide's script that waits for `us` microseconds on the cluster's clock."""
 
     us: int
     line: int = 0
@@ -271,8 +276,9 @@ class Slide(Struct, frozen=True):
 
     @property
     def alternates_code(self) -> bool:
-        """Whether the slide alternates between code and diagrams, because it has code and a `show`
-        or `hide` step.
+        """Whether the slide shows its code and its diagrams in turn instead of together.
+
+        This is the case if the slide has both a code block and a `show` or `hide` step.
         """
         shows = any(isinstance(step, Show) for cue in self.cues for step in cue.steps)
         return shows and any(block.kind == "code" for block in self.blocks)
@@ -323,15 +329,18 @@ class Deck(Struct, frozen=True):
         return tuple(slide.part for slide in self.slides if slide.part)
 
     def cluster_need(self, place: int) -> Need | None:
-        """Return the cluster requirement of the slide at index `place`, which may be inherited from
-        an earlier slide.
+        """Return the cluster configuration that the slide at index `place` requires.
+
+        A slide that doesn't declare a configuration inherits it from an earlier slide.
         """
         needs = (slide.need for slide in reversed(self.slides[: place + 1]))
         return next((need for need in needs if need is not None), None)
 
     def next_cluster_need(self, place: int) -> Need | None:
-        """Return the cluster requirement of the first slide after index `place` that uses a
-        cluster.
+        """Return the cluster configuration that will be needed next, after the slide at index
+        `place`.
+
+        Slides that don't use a cluster are skipped.
         """
         later = range(place + 1, len(self.slides))
         next_index = next((n for n in later if not self.slides[n].is_static), None)

@@ -93,8 +93,10 @@ def open_deck(
 def find_deck_errors(
     path: str, *, measures: Measures | None = None, pairs: frozenset[str] | None = None
 ) -> list[DeckError]:
-    """Return all errors that one pass finds in a deck file and its includes, sorted by file and
-    line.
+    """Parse a deck file and the files that it includes, and return the errors instead of raising
+    them.
+
+    The list contains all errors that a single pass can find, sorted by file and line.
     """
     errors: list[DeckError] = []
     reader = _Reader(BlockContext(DeckSource(path), measures, pairs, errors), read_deck_text)
@@ -350,8 +352,9 @@ class _Reader:
 
     @property
     def _has_intro(self) -> int:
-        """1 if the deck has a title slide, and otherwise 0. As in presenterm, metadata in the front
-        matter creates one.
+        """The number of automatically generated title slides, which is 0 or 1.
+
+        As in presenterm, a title slide is generated if the front matter contains metadata.
         """
         return int(any(key not in ("options", "theme") for key in self._front))
 

@@ -50,7 +50,9 @@ Lines = list[tuple[int, str]]
 
 
 class DeckState:
-    """The cluster requirement, added nodes and rooms that a slide inherits from earlier slides."""
+    """The parser state that carries over from one slide to the next: the required cluster, the
+    nodes that were added to it, and its rooms.
+    """
 
     def __init__(self) -> None:
         self.need = Need()
@@ -97,7 +99,9 @@ class SlideDraft:
 
     @property
     def _start_source(self) -> DeckSource:
-        """The file in which the slide starts, which differs from the current file after an include."""
+        """The file in which the slide starts. After an include, the parser might be reading a
+        different file.
+        """
         return DeckSource(self.path)
 
     def begin(self, line: int) -> None:

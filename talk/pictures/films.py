@@ -65,9 +65,9 @@ ANIMATED_KINDS = frozenset({KIND, "quiz", FLOOD})
 
 
 class FilmPlayer:
-    """The animation data of one performance, and the playback position of the current diagram.
+    """Holds a talk's precomputed animations, and tracks the playback position of the visible one.
 
-    Playback restarts whenever a diagram appears, and pauses while the stage is frozen.
+    Playback restarts whenever a diagram appears, and pauses while the display is frozen.
     """
 
     def __init__(self, seed: int) -> None:

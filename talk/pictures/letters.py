@@ -74,10 +74,10 @@ _SPACE: Final = 2
 
 
 def large(text: str, width: int, height: int) -> list[str] | None:
-    """Render text in large capitals within `width` columns and `height` rows, or return None if it
-    doesn't fit.
+    """Render text as large capital letters made of block characters.
 
-    Use full blocks if the result takes at most half of the rows, and half blocks otherwise.
+    Return None if the text doesn't fit in `width` columns and `height` rows. The letters use full
+    blocks if they then take at most half of the rows. Otherwise, they use half blocks.
     """
     words = normalize("NFC", text).upper().replace("’", "'").split()
     if not words or any(char not in _LETTERS for word in words for char in word):
@@ -142,7 +142,9 @@ def _full_blocks(pixels: list[str]) -> list[str]:
 
 
 def _half_blocks(pixels: list[str]) -> list[str]:
-    """Render a bitmap with half a cell per pixel."""
+    """Convert a bitmap to block characters. Each terminal cell displays two pixels, one above the
+    other.
+    """
     padded = [*pixels, " " * len(pixels[0])]
     return [
         "".join(
@@ -269,8 +271,10 @@ _STRAIGHT_QUOTES: Final = str.maketrans("“”‘’", "\"\"''")
 
 
 def render_line(text: str, width: int) -> list[str] | None:
-    """Render text in three rows, or return None if it exceeds `width` columns or has an unsupported
-    character.
+    """Render one line of text in a large font that is three rows high.
+
+    Return None if the result is wider than `width` columns, or if the font lacks one of the
+    characters.
     """
     text = normalize("NFC", text).translate(_STRAIGHT_QUOTES)
     if not text.strip() or any(char not in _PROPORTIONAL and char != " " for char in text):
@@ -281,8 +285,10 @@ def render_line(text: str, width: int) -> list[str] | None:
 
 
 def render_code(text: str) -> list[str] | None:
-    """Render a line of code in three rows with two columns per character, or return None if a
-    character is unsupported.
+    """Render one line of code in a large monospace font. Each character is three rows high and two
+    columns wide.
+
+    Return None if the font lacks one of the characters.
     """
     if any(char not in _MONOSPACE and char != " " for char in text):
         return None
@@ -290,14 +296,16 @@ def render_code(text: str) -> list[str] | None:
 
 
 def _cell(char: str) -> list[str]:
-    """Return a character's bitmap centered in three pixels, followed by a one-pixel gap."""
+    """Return the bitmap of a character in the monospace font. The character is centered in a width
+    of three pixels, and a blank pixel column follows it.
+    """
     shape = _MONOSPACE.get(char, ["..."] * 2 * ROWS)
     before = max(0, (2 * ADVANCE - len(shape[0])) // 2)
     return [("." * before + row).ljust(2 * ADVANCE, ".")[: 2 * ADVANCE] for row in shape]
 
 
 def _quarter_blocks(pixels: list[str]) -> list[str]:
-    """Render a bitmap with a quarter of a cell per pixel."""
+    """Convert a bitmap to block characters. Each terminal cell displays 2 by 2 pixels."""
     width = len(pixels[0]) + len(pixels[0]) % 2
     dots = [[char == "#" for char in row.ljust(width, ".")] for row in pixels]
     return [

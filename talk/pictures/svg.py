@@ -57,10 +57,10 @@ def encode_update(drawn: SvgUpdate) -> bytes:
 
 
 class SvgCanvas:
-    """The latest frame, with the version at which each row last changed.
+    """The latest screen contents for web viewers, with a version number for each row.
 
-    A viewer that missed some frames receives a single update with all changed rows. Viewers at the
-    same version share one encoded message.
+    The versions let a viewer that missed some frames catch up with a single update that contains
+    all changed rows. Viewers at the same version share one encoded message.
     """
 
     def __init__(self) -> None:

@@ -71,8 +71,10 @@ class HallPage:
         await self._server.start()
 
     def changed(self) -> None:
-        """Send the current frame if it changed and the rate limit allows. The stage calls this
-        after each tick.
+        """Send the current screen to the audience's web page.
+
+        Nothing is sent if the screen is unchanged or the previous update was too recent. The talk's
+        app calls this method after each tick.
         """
         now = self._clock()
         if not self._viewers or now - self._sent_s < 1 / PICTURES_HZ:

@@ -53,7 +53,9 @@ class HallSite(Site):
             self._reader_task = None  # The next viewer requests a full frame again.
 
     async def _read_pictures(self, canvas: SvgCanvas) -> None:
-        """Read frames from the stage until it disconnects or the last viewer leaves."""
+        """Receive screen updates from the talk's process. Stop when that process disconnects or the
+        last viewer leaves.
+        """
         local_end, stage_end = socket.socketpair()
         with stage_end:
             socket.send_fds(self._handover, [PERMISSION_READ], [stage_end.fileno()])

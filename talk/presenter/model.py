@@ -30,7 +30,7 @@ class PresenterKey(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class StageKeys(Protocol):
-    """The stage controls that a presenter view can use."""
+    """The interface through which a presenter view controls the talk's main display."""
 
     @property
     def black(self) -> bool: ...
@@ -110,7 +110,7 @@ class ClaimLine(Struct, frozen=True):
 
 
 class Fallback(Struct, frozen=True):
-    """A recovery shortcut that the presenter can use if the demo fails."""
+    """A keyboard shortcut that the presenter can use to recover if the demo fails."""
 
     key: str
     text: str

@@ -132,8 +132,10 @@ class NotesSite(Site):
             await runner.cleanup()
 
     def _accept_connection(self) -> asyncio.Protocol:
-        """Return the protocol for a new connection. At the connection limit, first close all
-        unauthenticated connections.
+        """Return the asyncio protocol for a new connection.
+
+        If the server has reached its connection limit, it first closes all unauthenticated
+        connections.
         """
         server = self._runner.server if self._runner is not None else None
         if server is None:
@@ -249,8 +251,10 @@ class Notes:
         self._address = f"http://{url_host(host)}:{site.port}/notes?token={token}"
 
     def changed(self) -> None:
-        """Update the timers and send a snapshot if one is due. The stage calls this after each
-        tick.
+        """Update the talk's timers. If an update is due, also send the talk's state to the
+        presenter views.
+
+        The talk's app calls this method after each tick.
         """
         performance, now_s = self._performance, self._clock()
         self.follower.observe(performance.director, performance.backend.now, now_s)
@@ -281,8 +285,9 @@ class Notes:
         self._snapshot_s = -1.0
 
     def _stage_svg(self) -> str:
-        """Return the current slide as SVG, cached per frame, or an empty string before the first
-        frame.
+        """Return the current slide as SVG, or an empty string if nothing has been drawn yet.
+
+        The result is cached until the screen changes.
         """
         frame = self._stage.frame if self._stage is not None else Frame(0, 0)
         if not frame.width or self._stage is None:

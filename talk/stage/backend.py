@@ -60,36 +60,35 @@ class TalkBackend(Protocol):
 
     @property
     def stretch(self) -> float:
-        """The measured slowdown factor of this machine, by which timeouts are multiplied. It is at
-        least 1.
+        """How many times slower than planned this machine is running. The value is at least 1, and
+        timeouts are multiplied by it.
         """
         ...
 
     @property
     def stands(self) -> str | None:
-        """The next action of a paused recording, such as "kill n4". Playback resumes when a cue
-        requests that action.
+        """The action that a paused recording is waiting for, such as "kill n4".
 
-        The value is an empty string if playback has reached the end of the slide, and None if the
-        clock is running.
+        Playback resumes when the slide's script requests that action. The value is an empty string
+        if playback has reached the end of the slide. It is None if playback isn't paused.
         """
         ...
 
     def take(self) -> list[Fact]:
-        """Return the facts that arrived since the last call."""
+        """Return the cluster events (facts) that arrived since the last call."""
         ...
 
     async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:
-        """Provide a converged, fault-free cluster that meets the requirements of slide number
-        `slide`.
+        """Get a cluster ready for slide number `slide`. The cluster matches `need`, has converged
+        and has no faults.
 
-        Return True if a new cluster was started, which invalidates all earlier facts. Raise
-        `TalkBackendError` on failure.
+        Return True if a new cluster was started. In that case, all earlier events are obsolete.
+        Raise `TalkBackendError` on failure.
         """
         ...
 
     def beginning(self) -> ClusterView:
-        """Return the view of a new cluster before any facts are applied."""
+        """Return the initial state of a new cluster, before any of its events have been applied."""
         ...
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:

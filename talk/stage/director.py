@@ -44,7 +44,7 @@ OVER: Final[frozenset[State]] = frozenset({"done", "failed", "skipped"})
 
 
 class StageMoment(Struct, frozen=True):
-    """The time and cluster state that the director receives with each input."""
+    """The current time and cluster state, as passed to `Director` with each event."""
 
     now: int
     """The cluster's current time, in microseconds."""
@@ -58,11 +58,12 @@ class StageMoment(Struct, frozen=True):
     """
 
     def is_paused_for(self, run: CueRun) -> bool:
-        """Return whether playback of the recording is paused and waiting for this cue's next
+        """Return whether a recording is paused until this cue (a slide's script) performs its next
         action.
 
-        During playback, a `sleep` step can start slightly later than it did in the rehearsal. The
-        sleep must then end when the recording reaches the cue's next action.
+        The caller uses this to end a `sleep` step early. During playback, a sleep can start
+        slightly later than it did in the rehearsal, so the recording can reach the next action
+        before the sleep is over.
         """
         if not self.stands:
             return self.stands is not None
@@ -101,8 +102,9 @@ class Enter(Struct, frozen=True, tag="enter"):
 
 
 class Finish(Struct, frozen=True, tag="finish"):
-    """A notification that a cue's first action has finished. Claims that refer to the cue are
-    measured from this moment.
+    """A notification that the first action of a slide's script (cue) has finished.
+
+    Claims that refer to that cue are measured from this moment.
     """
 
     slide: int
@@ -111,7 +113,9 @@ class Finish(Struct, frozen=True, tag="finish"):
 
 
 class FallBack(Struct, frozen=True, tag="fall back"):
-    """A command to continue from the recording at the current slide and step."""
+    """A command to switch from the live cluster to the backup recording. The talk stays at the
+    current slide and step.
+    """
 
     slide: int
     why: str
@@ -141,7 +145,9 @@ class CueRun(Struct, frozen=True):
 
     @property
     def at_first_action(self) -> bool:
-        """Whether the current step is the cue's first action, from which claims are timed."""
+        """Whether the cue is at its first action on the cluster. A slide's claims are timed from
+        that action.
+        """
         before = self.cue.steps[: self.at]
         return isinstance(self.step, Act) and not any(isinstance(s, Act) for s in before)
 
@@ -152,8 +158,10 @@ class CueRun(Struct, frozen=True):
 
     @property
     def only_shows(self) -> bool:
-        """Whether the cue is waiting for a key press and its remaining steps only change the
-        display. The slide's `at end` claims can then be evaluated already.
+        """Whether the cue is paused for a key press and has only display changes left to make.
+
+        Such a cue can no longer affect the cluster, so the checks for the end of the slide (`at
+        end`) can already run.
         """
         left = self.cue.steps[self.at :]
         return self.state == "holding" and not any(isinstance(s, Act | Wait | Sleep) for s in left)
@@ -247,7 +255,9 @@ class Director:
 
     @property
     def late(self) -> str:
-        """A message about the first overdue wait, or an empty string if there is none."""
+        """A warning about the first scripted step that has waited too long for its condition. It is
+        empty if no step is overdue.
+        """
         for run in self.runs:
             if run.state == "late" and isinstance(run.step, Wait):
                 timeout_s = run.step.within_us / 1e6
@@ -257,12 +267,15 @@ class Director:
 
     @property
     def came_back(self) -> bool:
-        """Whether the presenter returned to this slide, so that each cue waits for a key press."""
+        """Whether the presenter has navigated back to this slide. In that case, the slide's scripts
+        start only on a key press.
+        """
         return self._revisited
 
     def waits_for(self) -> Waits:
-        """Return what the talk is waiting for: a key, a cue, the cluster, or nothing because it has
-        ended.
+        """Return what the talk is waiting for: a key press, a running script (cue) or the cluster.
+
+        A talk that has ended waits for nothing.
         """
         if self.preparing:
             return "cluster"
@@ -299,8 +312,12 @@ class Director:
         )
 
     def forward(self, moment: StageMoment) -> list[Order]:
-        """Advance the talk by doing the first of these that is possible: resume a cue that waits
-        for a key press, reveal more text, start a cue, or open the next slide.
+        """Advance the talk by one step. Do the first of these that is possible:
+
+        - Resume a script (cue) that is waiting for a key press.
+        - Reveal more text.
+        - Start the next script.
+        - Open the next slide.
         """
         return self._collect_orders(lambda: self._forward(moment))
 
@@ -372,8 +389,8 @@ class Director:
     def _next_index(self) -> int | None:
         """Return the index of the next slide, or None at the end.
 
-        A question or appendix slide is followed by the next slide of the same question or of the
-        appendix, if there is one.
+        A slide that answers an audience question leads to the next slide for the same question, if
+        there is one. Likewise, an appendix slide leads to the next appendix slide.
         """
         here = self.deck.slides[self.place]
         for place in range(self.place + 1, len(self.deck.slides)):
@@ -399,8 +416,10 @@ class Director:
         return next((act.args[0] for act in acts if act.args and node_number(act.args[0])), "")
 
     def retarget(self, node: str) -> None:
-        """Redirect the slide's pending cues to `node`, by swapping its name with that of the node
-        that they currently target.
+        """Make the slide's pending scripts (cues) act on `node` instead of their current target.
+
+        The two names are swapped. For example, redirecting from n4 to n2 also turns each n2 into
+        n4.
         """
         swap = {self.target_node: node, node: self.target_node}
         self.runs = [
@@ -416,10 +435,11 @@ class Director:
     # --- switching backends -------------------------------------------------------------------------
 
     def switch_backend(self, now: int) -> list[int]:
-        """Continue the current slide and step on another backend, whose current time is `now`.
+        """Continue the talk on another backend, such as a recording, without changing the slide or
+        step.
 
-        Commands to the previous backend become stale. Return the indexes of the cues whose action
-        must be repeated.
+        `now` is the new backend's current time. Commands that were sent to the previous backend
+        become stale. Return the indexes of the cues whose action must be repeated.
         """
         self.visit += 1
         self.preparing = False
@@ -497,8 +517,10 @@ class Director:
                 return False
 
     def _poll_cue(self, number: int, moment: StageMoment) -> None:
-        """Advance a waiting cue if its condition is met or its sleep has ended, and handle
-        timeouts.
+        """Check whether a waiting script (cue) can continue.
+
+        The cue continues if its condition is now true or its sleep has ended. This method also
+        handles a wait that has timed out.
         """
         run = self.runs[number]
         if run.state not in ("waiting", "late"):
@@ -564,8 +586,10 @@ class Director:
         self._orders.append(Prepare(need, restart, slide.number))
 
     def _enter_slide(self, moment: StageMoment) -> None:
-        """Mark the slide as entered. Its cues start at the next tick, so they don't see the
-        previous slide's facts.
+        """Record that the current slide has started.
+
+        The slide's scripts (cues) don't start until the next tick, so that they don't react to
+        events from the previous slide.
         """
         self.entered = moment.now
         self._skip_warned_at = None
@@ -626,8 +650,10 @@ class Director:
         return next((n for n, run in enumerate(self.runs) if run.state in states), None)
 
     def _next_key_cue(self) -> int | None:
-        """Return the index of the next cue that a key press starts. On a revisited slide, any
-        pending cue qualifies.
+        """Return the index of the script (cue) that the next key press will start, or None.
+
+        Normally, only cues that are triggered by a key count. If the presenter has navigated back
+        to the slide, every pending cue counts.
         """
         for number, run in enumerate(self.runs):
             if run.state == "pending" and (self._revisited or run.cue.trigger.kind == "key"):

@@ -79,12 +79,17 @@ class LiveBackend:
 
     @property
     def now(self) -> int:
-        """The current time in microseconds, on the clock that the local cluster's facts use."""
+        """The current time in microseconds. It comes from the same clock as the timestamps of the
+        cluster's events.
+        """
         return clock.now()
 
     @property
     def stretch(self) -> float:
-        """The slowdown factor, derived from the event loop lag of this process and the nodes."""
+        """How many times slower than planned this machine is running.
+
+        The factor is estimated from the event loop lag of this process and of the nodes.
+        """
         extra = max(0.0, self._lag_us - LAG_US) / LAG_DOUBLING_US
         return min(STRETCH_MAX, 1.0 + extra)
 
@@ -168,8 +173,10 @@ class LiveBackend:
             await self._wait_for_writes(demo, round(options.answers_per_s * SERVED_S))
 
     async def _wait_for_writes(self, demo: Demo, answers: int) -> None:
-        """Wait until `answers` writes are acknowledged. On timeout, return normally and let the
-        slide's waits report the problem.
+        """Wait until the cluster has acknowledged `answers` writes.
+
+        A timeout doesn't raise an error here, because the slide's own `wait` steps report the
+        problem.
         """
         for _ in range(round(SERVED_WITHIN_S / TICK_S)):
             if demo.workload.acknowledged >= answers:

@@ -60,7 +60,9 @@ KEPT_MAX: Final = 10_000
 
 
 class MeasuredValue(Struct, frozen=True):
-    """The value of a measure, with the total that it refers to."""
+    """The value of a cluster metric and the total that it is part of, such as 0 lost out of 599
+    answers.
+    """
 
     value: float | None
     """The value, or None if it isn't known."""
@@ -75,7 +77,7 @@ UNKNOWN: Final = MeasuredValue(None)
 
 
 class FactsSince:
-    """Counters and samples accumulated from the facts since a point in time."""
+    """Statistics about the cluster events (facts) that have arrived since a given time."""
 
     def __init__(self, view: ClusterView, at: int) -> None:
         self.view = view
@@ -192,7 +194,9 @@ class FactsSince:
         self.audits += max(0, load.audits - (before.audits if before is not None else 0))
 
     def counted(self, sort: str) -> MeasuredValue:
-        """Return the count for a category of facts, together with the latest such fact."""
+        """Return how many events of the category `sort` have arrived, together with the most recent
+        one.
+        """
         return MeasuredValue(float(self.counts[sort]), self.facts, "reports", self.last.get(sort))
 
     def _increment(self, category: str, fact: Fact, count: int = 1) -> None:
@@ -205,7 +209,9 @@ class FactsSince:
 
 
 class Evidence(Struct, frozen=True):
-    """The facts that a measure is computed from."""
+    """The data from which a metric is computed: the cluster's state, the current time and
+    statistics about recent events.
+    """
 
     view: ClusterView
     now: int
@@ -249,8 +255,9 @@ def silence(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def lost(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Measure the acknowledged answers that an audit couldn't read. The value is unknown until an
-    audit finishes.
+    """Count the lost writes: quiz answers that were acknowledged but couldn't be read back.
+
+    The count is unknown until an audit has finished reading the answers back.
     """
     load = evidence.since.load
     if load is None or not evidence.since.audits or load.unreadable < 0:
@@ -307,8 +314,10 @@ def filling(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
-    """Count the pairs of replicas whose Merkle trees differ, or haven't been compared since the
-    measurement began.
+    """Count the pairs of replicas that aren't known to be in sync.
+
+    A pair counts if its Merkle trees differ, or if they haven't been compared since the measurement
+    began.
     """
     observers = live_observers(evidence.view.nodes, evidence.now)
     rows = [
@@ -654,7 +663,10 @@ Read = Callable[[Evidence, tuple[str, ...]], MeasuredValue]
 
 
 class Measure(Struct, frozen=True):
-    """The definition of a measure: its name, unit, description (`says`) and function (`read`)."""
+    """The definition of a cluster metric that slides can test.
+
+    `says` is the metric's description, and `read` is the function that computes its value.
+    """
 
     name: str
     args: tuple[str, ...]
@@ -676,7 +688,10 @@ class Measure(Struct, frozen=True):
     """A form of `says` with `{}` in place of the argument. Empty if it doesn't mention one."""
 
     def allowed(self, bound: float, relation: Relation, stretch: float) -> float:
-        """Return a bound adjusted for a machine that is `stretch` times slower than planned."""
+        """Return a threshold for this metric, relaxed for a slow machine.
+
+        `stretch` is how many times slower than planned the machine is.
+        """
         if not self.whole or relation not in (">", ">="):
             return bound
         return max(0.0, self.whole - (self.whole - bound) * stretch)
@@ -685,7 +700,10 @@ class Measure(Struct, frozen=True):
 def _parameterized(
     name: str, args: tuple[str, ...], unit: str, template: str, read: Read, **wording: str
 ) -> Measure:
-    """Return a measure whose description mentions its argument."""
+    """Define a metric whose description includes its argument, such as a node name.
+
+    `template` is the description, with a placeholder for the argument.
+    """
     measure = Measure(name, args, unit, template.format("it"), read, template=template)
     return replace(measure, **wording)
 

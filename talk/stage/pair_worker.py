@@ -39,8 +39,9 @@ def play_pair(order: PairOrder, tell: Progress) -> PairRecord:
 
 
 class PairWorkers:
-    """Runs each experiment in its own process and caches the results, which are deterministic for a
-    seed.
+    """Runs each experiment in its own process and caches the result.
+
+    Caching is safe because an experiment always gives the same result for the same seed.
     """
 
     def __init__(self, seed: int) -> None:
@@ -51,10 +52,10 @@ class PairWorkers:
         self._preloaded: dict[str, PairRecord] = {}
 
     def preload(self, records: Iterable[PairRecord]) -> None:
-        """Preload saved results that have the same seed.
+        """Load saved experiment results so that the talk doesn't have to wait for them. Results for
+        other seeds are ignored.
 
-        Each result is returned immediately on its first request. A second request runs the
-        experiment.
+        A saved result is used only once. If the same experiment is requested again, it really runs.
         """
         self._preloaded |= {record.name: record for record in records if record.seed == self.seed}
 

@@ -39,8 +39,10 @@ _SLIDE: Final = re.compile(r"slide \d+: (.*)", re.DOTALL)
 
 
 class RecordedAct(Struct):
-    """An action in a recording. `t` is its timestamp in the file, and `seq` is its position among
-    the facts.
+    """An action that is stored in a recording, such as `kill n4`.
+
+    `t` is the action's timestamp in the file, and `seq` is its position in the sequence of recorded
+    events.
     """
 
     label: str
@@ -51,8 +53,10 @@ class RecordedAct(Struct):
 
 
 class SlideVisit(Struct):
-    """One recorded visit to a slide. `t` is its timestamp in the file, and `seq` is its position
-    among the facts.
+    """The part of a recording during which one slide was displayed.
+
+    `t` is the start timestamp in the file, and `seq` is the start position in the sequence of
+    recorded events.
     """
 
     name: str
@@ -123,8 +127,10 @@ class _MarkReader:
 
 
 def read_visits(notes: Iterable[RecordedMark]) -> list[SlideVisit]:
-    """Extract each visit to a slide from a recording's timeline marks, in order. If the recording
-    is truncated, the last visit has no end time.
+    """Return the periods during which each slide was displayed in a recording, in order.
+
+    The periods are derived from the recording's timeline marks. If the recording is truncated, the
+    last period has no end time.
     """
     reader = _MarkReader()
     for note in notes:
@@ -194,8 +200,10 @@ class RecordedBackend:
         """The action that is being replayed."""
 
     def _describe_gaps(self, records: dict[str, PairRecord], absent: int) -> str:
-        """Return a warning about the slides and experiments that the recording lacks, or an empty
-        string.
+        """Return a warning that lists the slides and experiments that are missing from the
+        recording.
+
+        Return an empty string if nothing is missing.
         """
         names = {claim.pair for slide in self._deck.slides for claim in slide.claims if claim.pair}
         shown = sum(not slide.still for slide in self._deck.slides)
@@ -247,8 +255,10 @@ class RecordedBackend:
         return min(ahead, key=lambda recorded: recorded.t, default=None)
 
     def _limit(self) -> int:
-        """Return the time at which playback must pause: the end of the current action, the next
-        action or the slide's end.
+        """Return the time at which playback must pause next.
+
+        This is the earliest of three times: the end of the current action, the start of the next
+        action, and the end of the slide.
         """
         recorded = self._next_action()
         limit = recorded.t if recorded is not None else self._visit.end_t

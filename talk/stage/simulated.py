@@ -37,7 +37,10 @@ PUT_EVERY_US: Final = 4 * MS
 
 
 class SimulatedBackend:
-    """A simulated talk backend whose clock advances only in `pass_time` and during actions."""
+    """A talk backend that runs a simulated cluster.
+
+    Simulated time advances only when `pass_time` is called or an action runs.
+    """
 
     simulated = True
     makes = True
@@ -247,8 +250,9 @@ CATCH_UP_MAX_US: int = 250_000
 
 
 class PacedBackend:
-    """A simulated backend that follows wall-clock time. Each `take` simulates the time since the
-    previous call.
+    """A talk backend that runs a simulated cluster at real-time speed.
+
+    Each call of `take` advances the simulation by the wall-clock time since the previous call.
     """
 
     simulated = True
