@@ -30,7 +30,9 @@ UNRESPONSIVE: Final = "accepts connections but does not respond"
 
 
 class PollError(Exception):
-    """A failed poll of one node. Logic reads `kind`, and only people read `detail`."""
+    """An error that occurred while polling one node. `kind` is a category for code to test, and
+    `detail` is a message for the user.
+    """
 
     def __init__(self, kind: PollErrorKind, detail: str) -> None:
         super().__init__(detail)

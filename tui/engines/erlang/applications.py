@@ -80,14 +80,16 @@ class _Links(Struct, frozen=True):
 
 
 class _Tree(Struct):
-    """The part of all applications' trees that has been read so far."""
+    """The supervisors and workers that have been read from a node's supervision trees so far."""
 
     processes: dict[Pid, _Process] = {}
     links: dict[Pid, _Links] = {}
 
 
 class TreeReader:
-    """Reads the applications of one node for the lifetime of one connection."""
+    """A reader for the applications and supervision trees of one Erlang node. Each connection has
+    its own reader.
+    """
 
     def __init__(self, node: str, run: Run, serve: Serve) -> None:
         self._node = node
@@ -116,8 +118,9 @@ class TreeReader:
         )
 
     async def _evaluate(self, program: Term, argument: Term, parts: int) -> list[list[Term]]:
-        """Evaluate a program on the node and return its `parts` result lists, which are empty if
-        the evaluation fails.
+        """Run an Erlang expression on the node, and return the lists that it produces.
+
+        `parts` is the expected number of lists. If the evaluation fails, all lists are empty.
         """
         name = "From" if isinstance(argument, int) else "Some"
         match await self._run(program, [(Atom(name), argument)]):
@@ -162,8 +165,8 @@ class TreeReader:
     async def _read_children(
         self, level: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], count: int
     ) -> dict[Pid, _Links]:
-        """Return the children of each supervisor in `level`, which maps each supervisor to its
-        parent.
+        """Return the children of each supervisor at one depth of the supervision tree. `level` maps
+        each of these supervisors to its parent.
         """
         wide: dict[Pid, _Links] = {}
         for process in level:
@@ -191,8 +194,8 @@ class TreeReader:
         }
 
     def _children_from_links(self, total: Term, first: Term, parent: Pid | None) -> _Links:
-        """Return a supervisor's children, which are its links other than ports, remote processes
-        and its parent.
+        """Derive a supervisor's children from its process links. Links to ports, to remote
+        processes and to the supervisor's parent are ignored.
         """
         linked = first if isinstance(first, list) else []
         local_pids = [
@@ -213,7 +216,9 @@ class TreeReader:
         }
 
     def _track_restarts(self, processes: Mapping[Pid, _Process]) -> None:
-        """Count a restart for each registered name that now belongs to a different process."""
+        """Detect and count process restarts. A process has restarted if its registered name now has
+        a different pid.
+        """
         named = {process.name: pid for pid, process in processes.items() if process.name}
         for name, process in named.items():
             if self._pid_by_name.get(name, process) != process:

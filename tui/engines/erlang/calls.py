@@ -254,8 +254,8 @@ def members_of(group: Term) -> RemoteCall:
 
 
 def initial_call_of(process: Pid) -> RemoteCall:
-    """Return a call that looks up a process's initial call. The process must run on the called
-    node.
+    """Build a remote call that looks up the function with which a process started. The call must be
+    sent to the node that runs the process.
     """
     return RemoteCall("proc_lib", "translate_initial_call", (process,))
 
@@ -300,7 +300,9 @@ def table_size(table: Atom) -> RemoteCall:
 
 
 def count_local_presences(table: Atom) -> RemoteCall:
-    """Return a call that counts the presences in a tracker shard that belong to the called node."""
+    """Build a remote call that counts the presences in one Phoenix tracker shard. Only the
+    presences of the node that receives the call are counted.
+    """
     return RemoteCall("ets", "select_count", (table, LOCAL_PRESENCES))
 
 

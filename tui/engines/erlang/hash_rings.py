@@ -23,13 +23,15 @@ RINGS_PER_REQUEST: Final = 128
 
 
 class JoinedRingError(ErlangError):
-    """A hash ring has the inspector as a member, so the connection harms the application."""
+    """Raised when a node has added this client to a libring hash ring. Staying connected would harm
+    the application that uses the ring.
+    """
 
     default_kind = "would-harm"
 
 
 class RingGuard:
-    """Checks the libring rings of one node for the inspector's name."""
+    """A check that detects whether a node has added this client to one of its libring hash rings."""
 
     def __init__(
         self,
@@ -48,11 +50,13 @@ class RingGuard:
         self.remember_rings(registered)
 
     def remember_rings(self, registered: CallAnswer) -> None:
-        """Remember the rings in a result of `erlang:registered/0`."""
+        """Find the libring hash rings among a node's registered names, and store them for later
+        checks.
+        """
         self._tables = [Atom(name) for name in atoms(registered) if name.startswith(RING_PREFIX)]
 
     async def check(self) -> None:
-        """Raise JoinedRingError if a known ring lists the inspector."""
+        """Raise JoinedRingError if this client has become a member of one of the node's hash rings."""
         for start in range(0, len(self._tables), RINGS_PER_REQUEST):
             tables = self._tables[start : start + RINGS_PER_REQUEST]
             replies = await self._call([ring_members(table) for table in tables])

@@ -66,8 +66,8 @@ class NodeApplications(Struct, frozen=True):
 
 
 class StoppedReader:
-    """Reads the status of one node's applications, and remembers across node restarts which of them
-    have run.
+    """A reader for the status of one node's applications. It remembers which applications have run
+    before, even after the node restarts.
     """
 
     def __init__(self, node: str, ask: Ask) -> None:

@@ -251,7 +251,7 @@ def classify_error(at: Address, error: Exception, *, tls: bool) -> EtcdError:
 
 
 def connection_trouble(at: Address, error: Exception, *, tls: bool) -> str:
-    """Return only the message of `classify_error`."""
+    """Return a message for the user that explains a failed request to an etcd member."""
     return classify_error(at, error, tls=tls).detail
 
 
@@ -306,7 +306,9 @@ class EtcdMember:
         return not self.error or now >= self.retry_at
 
     def silence(self, now: float) -> EtcdError | None:
-        """Return the failure for which the member counts as silent, including an overdue reply."""
+        """Return the error that explains why the member isn't responding, or None if there is none.
+        An overdue reply counts as a timeout.
+        """
         timeout_s = LATE_S if now - self._late_at < LATELY_S else WAITED_S
         is_overdue = self.pending and not self.told and now - self.pending_since > timeout_s
         return self.error or (
@@ -383,7 +385,9 @@ class EtcdMember:
         self.reading = None
 
     def slowness(self, at: int) -> tuple[int, int]:
-        """Return how long reads have been slow, and the duration of the slowest, in microseconds."""
+        """Return two durations in microseconds: the time since reads became slow, and the latency
+        of the slowest read.
+        """
         running_us = at - self._read_began if self.reading is not None else 0
         if running_us < SLOW_S * 1e6:
             running_us = 0

@@ -115,8 +115,8 @@ READ: Final = (
 
 
 def is_read(line: str) -> bool:
-    """Return whether a line of the metrics is needed. Most of the thousands of lines are zero
-    counters.
+    """Return whether a line of Prometheus metrics is worth parsing. A member returns thousands of
+    lines, and most are counters with the value zero.
     """
     return line.startswith(READ) and not line.endswith(" 0")
 

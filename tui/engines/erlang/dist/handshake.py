@@ -44,7 +44,9 @@ NODE: Final = re.compile(r"[A-Za-z0-9_.+~-]{1,120}@[A-Za-z0-9_.:\[\]-]{1,120}\Z"
 
 
 class ErlangError(PollError):
-    """A failure to read an Erlang node. Without a `kind`, it has the default kind of its class."""
+    """An error that occurred while polling an Erlang node. Each subclass defines a default for the
+    error category, `kind`.
+    """
 
     default_kind: ClassVar[PollErrorKind] = "other"
 
@@ -63,8 +65,8 @@ class NodeExitedError(ErlangError):
 
 
 class PersistentError(ErlangError):
-    """A persistent connection failure that the node logs on every attempt, such as a wrong cookie
-    or TLS.
+    """A connection failure that retrying won't fix, such as a wrong cookie or a node that requires
+    TLS. The node logs every such attempt.
     """
 
 
@@ -87,18 +89,18 @@ class NoResponseError(ErlangError):
 
 
 class FullError(ErlangError):
-    """Raised when the node closes a new connection immediately, usually because it can't start a
-    process for it.
+    """Raised when the node closes a new connection immediately. This usually means that the node
+    can't start another process to handle the connection.
     """
 
     default_kind = "closed"
 
 
 def epmd_port(text: str) -> int:
-    """Return the port mapper's port from `text`, from `ERL_EPMD_PORT`, or the default, in that
-    order.
+    """Return the port of the Erlang port mapper (epmd).
 
-    Raises ErlangError if the value is not a valid port.
+    The value comes from `text`. If that is empty, it comes from `ERL_EPMD_PORT`, and otherwise the
+    default applies. Raises ErlangError if the value is not a valid port.
     """
     value = text or os.environ.get("ERL_EPMD_PORT") or str(PORT)
     is_numeric = value.isascii() and value.isdigit() and len(value) <= 5
@@ -148,8 +150,10 @@ def parse_port_response(raw: bytes, node: str) -> int:
 
 
 def parse_names_response(raw: bytes, host: str) -> frozenset[str]:
-    """Return the node names in a port mapper's listing, which is its port followed by lines such as
-    "name shop at port 39001".
+    """Parse the node names from a response of the Erlang port mapper (epmd).
+
+    The response starts with the mapper's own port, followed by lines such as "name shop at port
+    39001".
     """
     lines = raw[4:].decode(errors="replace").splitlines()
     names = {
@@ -217,7 +221,7 @@ def epmd_timeout(node: str, epmd: int) -> ErlangError:
 
 
 def epmd_timeout_message(node: str, epmd: int) -> str:
-    """Return the message of `epmd_timeout`."""
+    """Return the error message for a port mapper (epmd) that doesn't respond."""
     return epmd_timeout(node, epmd).detail
 
 
@@ -244,10 +248,10 @@ cookie.
 
 
 def cookie(file: str) -> str:
-    """Read the cookie from `file`, from standard input for `-`, or from Erlang's default locations
-    if `file` is empty.
+    """Return the Erlang cookie, which is read from `file`.
 
-    Raises ErlangError if there is no valid cookie.
+    The name `-` means standard input, and an empty name means Erlang's default locations. Raises
+    ErlangError if there is no valid cookie.
     """
     return (
         _read_cookie_from_stdin()
@@ -337,7 +341,7 @@ NAME_AT: Final = 19
 
 
 class CallerIdentity(Struct, frozen=True):
-    """The node name and creation number with which the inspector connects."""
+    """The identity that this client presents to Erlang nodes: a node name and a creation number."""
 
     name: str
     creation: int
@@ -359,10 +363,11 @@ def encode_name_message(myself: CallerIdentity) -> bytes:
 
 
 def parse_handshake_status(raw: bytes, node: str) -> bool:
-    """Return True if the peer accepts the handshake, or False if it already has a connection under
-    this name.
+    """Parse the status message of the handshake, and return True if the peer accepts the
+    connection.
 
-    Raises ErlangError for any other status.
+    Return False if this client's node name is already connected to the peer. Raises ErlangError for
+    any other status.
     """
     status = raw[1:].decode("latin-1") if raw[:1] == b"s" else ""
     if status in ("ok", "ok_simultaneous"):
@@ -406,7 +411,9 @@ def proof(cookie: str, challenge: int) -> bytes:
 
 
 def reply(cookie: str, challenge: int, ours: int) -> bytes:
-    """Encode the challenge reply, which contains the inspector's own challenge and its digest."""
+    """Encode the reply to the peer's handshake challenge. The reply contains a digest that proves
+    knowledge of the cookie, and a new challenge for the peer.
+    """
     return b"r" + pack(">I", ours) + proof(cookie, challenge)
 
 

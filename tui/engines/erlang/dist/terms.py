@@ -71,7 +71,7 @@ class ErlangRef(Struct, frozen=True):
 
 
 class Bits(Struct, frozen=True):
-    """A bit string, in which only `last` bits of the final byte are used."""
+    """An Erlang bit string. The field `last` is the number of bits that are used in the final byte."""
 
     data: bytes
     last: int
@@ -263,8 +263,8 @@ class TermReader:
         return value
 
     def count(self, layout: Layout, least: int) -> int:
-        """Read an element count, and check that the remaining data has at least `least` bytes per
-        element.
+        """Read the number of elements in a collection, and check that the input is long enough for
+        them. `least` is the minimum size of an element in bytes.
         """
         elements = self.byte() if layout is U8 else self.number(layout)
         self.parts += elements
