@@ -10,8 +10,8 @@ from tui.view.model import ClusterView
 
 
 class HttpKeyStore:
-    """The `KeyStore` implementation for the demo. Each request goes to one node, without failover
-    or retries.
+    """An HTTP client that reads and writes keys for the demo. Each request goes to one node,
+    without failover or retries.
     """
 
     def __init__(self, timeout_s: float = 6.0) -> None:

@@ -17,7 +17,9 @@ from tui.view.model import KeyCopy
 
 
 def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:
-    """Return the finished operation. `result` is None if a rewind interrupted the request."""
+    """Return a copy of a key operation with its outcome filled in. `result` is None if the user
+    rewound the simulation during the request.
+    """
     outcome: KeyOutcome
     if result is None:
         outcome = "unknown" if operation.kind == "put" else "failed"
@@ -50,8 +52,10 @@ def _values(versions: Versions) -> tuple[str, ...]:
 def as_copies(
     nodes: tuple[NodeId, ...], stored: dict[NodeId, Versions], now: int
 ) -> tuple[KeyCopy, ...]:
-    """Convert each simulated node's stored versions of a key to a row for the Keys tab. The rows
-    don't say which nodes own the key, because the tab reads that from the ring.
+    """Build the rows of the Keys tab, which show the versions of a key that each simulated node
+    stores.
+
+    The rows don't say which nodes own the key, because the tab reads that from the hash ring.
     """
     return tuple(
         KeyCopy(name, now, describe_copy(name, False, stored[name]))

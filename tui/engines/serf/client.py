@@ -103,7 +103,9 @@ class SerfAgent:
 
     @property
     def may_be_slow(self) -> bool:
-        """Whether the agent has missed too few polls to be reported as unresponsive."""
+        """Whether the agent might just be slow. It has missed some polls, but not enough to be
+        reported as unresponsive.
+        """
         silent = self.why and not self.refuses and self.failure_kind != "refused"
         return bool(silent) and self.failures < FAILURES_BEFORE_SILENT
 
@@ -152,8 +154,8 @@ class SerfAgent:
     # --- coordinates -----------------------------------------------------------------------------
 
     async def _refresh_coordinate(self, row: PolledNode) -> None:
-        """Request one member's coordinate per poll, starting with the agent's own and then rotating
-        through all members.
+        """Fetch the network coordinate of one member. The first call fetches the agent's own
+        coordinate, and later calls rotate through all members.
         """
         if not self._has_coordinates:
             return

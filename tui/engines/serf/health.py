@@ -19,10 +19,12 @@ from tui.view.format import joined
 def diagnose_silent_agents(
     named: Iterable[SerfAgent], rows: Mapping[NodeId, PolledNode]
 ) -> tuple[dict[Address, NodeId], tuple[Finding, ...]]:
-    """Return the member names of the specified agents that can't be read, and the findings about them.
+    """Diagnose the agents that the user listed but that can't be polled. Return their member names
+    by address, and the findings.
 
-    A member gets a finding only while all its peers consider it alive, because the peers report it
-    otherwise. A known member that refuses connections is reported by a `ProcessObserved` fact instead.
+    A member gets a finding only while all its peers consider it alive. Otherwise, the peers already
+    report the failure. A known member that refuses connections is reported by a `ProcessObserved`
+    fact instead.
     """
     failed_agents = [agent for agent in named if agent.why]
     if not failed_agents or not rows:
@@ -73,7 +75,9 @@ def diagnose_silent_agents(
 
 
 def _unidentified_agent_finding(agent: SerfAgent, candidates: frozenset[NodeId]) -> Finding:
-    """Return the finding for an unreadable agent that is one of `candidates`, or no known member."""
+    """Build a finding for an agent that can't be polled and whose name is unknown. `candidates`
+    contains the members that the agent might be, if any.
+    """
     impact = f"{agent.why[0].upper()}{agent.why[1:]}"
     if candidates:
         cause = f"it might be {' or '.join(sorted(candidates))}"
@@ -196,10 +200,10 @@ def _match_agents_to_members(
     rows: Mapping[NodeId, PolledNode],
     unpolled: Mapping[NodeId, PolledState],
 ) -> tuple[dict[Address, NodeId], list[tuple[list[SerfAgent], frozenset[NodeId]]]]:
-    """Match unreadable agents to members.
+    """Work out which cluster member each unreachable agent is.
 
-    Return the member name for each matched address, and the unmatched agents with the live members
-    that they might be.
+    Return the member name for each matched address. Also return the unmatched agents, with the live
+    members that they might be.
 
     An agent that has never responded is matched by its host. If several members share that host,
     the agent is matched by the offset between its RPC and gossip ports, which must equal that of a

@@ -226,8 +226,10 @@ def decode_strings(thing: object, depth: int = 0) -> object:
 
 
 def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
-    """Return the suspicion, failed probe or refutation in a log line, or None. The fact is marked
-    as inferred, because it is parsed from text.
+    """Parse a failure detection event from a Serf log line, or return None if the line has none.
+
+    The event is a suspicion, a failed probe or a refutation. It is marked as inferred, because it
+    comes from log text.
     """
     if matched := _SUSPECT.search(line):
         raised = SuspicionRaised(printable_name(matched[1]), 1, 0, observer, "silent", 0)
@@ -274,7 +276,9 @@ def build_polled_node(
 
 
 def printable_name(name: str) -> NodeId:
-    """A name that can be drawn in a terminal."""
+    """Make a name safe to print in a terminal. The name is truncated, and spaces and characters
+    outside printable ASCII become "?".
+    """
     return NodeId("".join(c if " " < c <= "~" else "?" for c in name[:NAME_MAX]))
 
 
