@@ -31,9 +31,10 @@ class EventTopic(NamedTuple):
 
 
 def event_topic(fact: Fact, reporter: NodeView | None) -> EventTopic:
-    """Return the kind and the subject of a fact's log line. The default kind is the fact's tag.
+    """Classify an event for the event log: return its kind and the node that it is about.
 
-    `reporter` is the view of the reporting node before the fact was applied.
+    The kind defaults to the event's type tag. `reporter` is the state of the reporting node before
+    the event.
     """
     payload = fact.payload
     match payload:

@@ -132,15 +132,13 @@ class OpinionCounts:
 
     @property
     def outcasts(self) -> frozenset[NodeId]:
-        """The live nodes that most other nodes consider suspect, dead or removed, as in
-        `agreement.outcasts`.
-        """
+        """The running nodes that most of their peers consider suspect, dead or removed."""
         accused = self._accused & self._live.keys()
         return frozenset(accused) if len(accused) < len(self._live) else frozenset()
 
     @property
     def dissent(self) -> bool:
-        """Whether any live observer disagrees with the majority about any member."""
+        """Whether any reporting node disagrees with the majority about the state of a member."""
         if self._dissenting:
             return True
         if not self._partial:
@@ -247,8 +245,8 @@ class OpinionCounts:
         return Counter([(b.epoch, b.state) for b in beliefs if b is not None])
 
     def _classify_column(self, name: NodeId) -> None:
-        """Recompute whether the nodes disagree about a member, whether most suspect it or consider
-        it dead, and whether some don't know it.
+        """Recompute three flags for one member: the nodes disagree about its state, most nodes
+        consider it suspect or dead, and some nodes don't know it.
         """
         column = self._columns[name]
         others = len(self._live) - (name in self._live)
@@ -605,8 +603,8 @@ class LastSeen:
         self._heard: dict[NodeId, dict[NodeId, int]] = {}
 
     def record_report(self, fact: Fact) -> bool:
-        """Record the time of a fact. Return False if its node is unknown, disconnected or
-        restarted.
+        """Record the time at which a node last reported an event. Return False if the node is
+        unknown, is disconnected or has restarted.
         """
         name = fact.node
         node = self._nodes.get(name)
@@ -617,7 +615,9 @@ class LastSeen:
         return True
 
     def record_message(self, node: NodeId, sender: NodeId, at: int) -> None:
-        """Record that a known node received a message, unless a later one is already recorded."""
+        """Record when a node last received a message from `sender`. A time that is older than the
+        recorded one is ignored.
+        """
         heard = self._heard.get(node)
         if heard is None:
             heard = self._heard[node] = {}

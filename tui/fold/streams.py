@@ -31,9 +31,10 @@ from tui.view.model import (
 def flows_after(
     flows: dict[str, FlowView], fact: Fact, payload: FlowStarted | FlowStopped | FlowMeasured
 ) -> dict[str, FlowView]:
-    """Return the pipelines, with each stage as its node last measured it.
+    """Apply a start, stop or measurement event to the known stream pipelines, and return the
+    result.
 
-    A finished pipeline keeps its last figures until a pipeline with the same name starts.
+    A finished pipeline keeps its last measurements until a pipeline with the same name starts.
     """
     old = flows.get(payload.flow)
     match payload:
@@ -88,11 +89,11 @@ def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowSta
 def broadcasts_after(
     known: Broadcasts, fact: Fact, payload: TopicPublished | TopicDelivered
 ) -> Broadcasts:
-    """Update the paths of broadcasts from the reports of their origin and their receivers.
+    """Record a publish or delivery event in the route that a broadcast took through the cluster.
 
-    The facts of one broadcast arrive in any order, because different nodes report them. A delivery
-    by digest repair is added only to a broadcast that is already known. Otherwise, the old messages
-    that a new node receives would displace the current ones.
+    These events arrive in any order, because different nodes report them. A late delivery by
+    anti-entropy repair is recorded only if the broadcast is already known. Otherwise, the old
+    messages that a new node receives would displace the current ones.
     """
     if isinstance(payload, TopicPublished):
         return _with_broadcast(known, _published(known, fact, payload))
@@ -101,8 +102,8 @@ def broadcasts_after(
 
 
 def _identity(broadcast: Broadcast) -> tuple[str, int, int, int]:
-    """Return the identity of a broadcast within its topic. Messages that are sent separately have
-    no number.
+    """Return a key that identifies a broadcast within its topic. A message that was sent directly
+    to each subscriber has no sequence number, so its send time is used.
     """
     sent_at = broadcast.at if not broadcast.number else 0
     return broadcast.origin, broadcast.epoch, broadcast.number, sent_at

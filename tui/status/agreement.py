@@ -26,7 +26,9 @@ EMPTY_INCIDENT_LOG: Final = IncidentLog()
 
 
 class MemberOpinion(NamedTuple):
-    """The epoch and the state of a member, by which the opinions of observers are compared."""
+    """One node's record of another member: its epoch and its state. Two nodes agree about a member
+    if these records are equal.
+    """
 
     epoch: int
     state: MemberState
@@ -92,10 +94,11 @@ class Agreement(Struct, frozen=True):
     """
 
     def seen_by(self, name: NodeId) -> dict[NodeId, SubjectOpinions]:
-        """Return the opinions on the node's own side of a split, where a global majority is
-        meaningless.
+        """Return the membership opinions that are relevant to the named node.
 
-        If the node is alone on its side or there is no split, return the opinions of all observers.
+        During a network split, these are the opinions on the node's own side, because a
+        cluster-wide majority is meaningless. If there is no split or the node is alone on its side,
+        all reporting nodes count.
         """
         for side, columns in zip(self.parted, self.columns, strict=True):
             if name in side and columns:
@@ -103,8 +106,8 @@ class Agreement(Struct, frozen=True):
         return self.subjects
 
     def side_of(self, name: NodeId) -> tuple[NodeId, ...]:
-        """Return the nodes whose opinion of a node counts: those on its side of a network split, or
-        all live nodes otherwise.
+        """Return the nodes whose opinions determine the named node's state. Normally these are all
+        live nodes. During a network split, they are the nodes on its side.
         """
         for side, columns in zip(self.parted, self.columns, strict=True):
             if name in side and columns:
@@ -155,9 +158,10 @@ class Agreement(Struct, frozen=True):
         return min(since, default=0)
 
     def state(self, name: NodeId) -> MemberState | None:
-        """Return a node's state according to the majority, or to its own side during a split.
+        """Return a node's state according to most of its peers.
 
-        An isolated external node that responds to the dashboard counts as alive.
+        During a network split, only peers on the same side count. An isolated node of an external
+        system counts as alive if it responds to the dashboard.
         """
         if name in self.apart:
             return MemberState.ALIVE
@@ -270,7 +274,9 @@ def suspicions_of_running_nodes(
     now: int,
     mended: int,
 ) -> dict[NodeId, tuple[NodeId, ...]]:
-    """Return the peers that suspect each running masterless node, for `Agreement.doubts`."""
+    """Return a mapping from each suspected node to the peers that suspect it. Only masterless nodes
+    that are in fact running are included.
+    """
     accusers_by_node: dict[NodeId, tuple[NodeId, ...]] = {}
     for name in observers:
         node = nodes[name]
@@ -316,10 +322,10 @@ def _groups_by_suspicion(
 def groups_split_by_faults(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], faults: Sequence[ActiveFault]
 ) -> tuple[tuple[NodeId, ...], ...]:
-    """Return the groups that injected network faults separate, even before any node detects the
-    split.
+    """Return the groups into which injected network faults divide the nodes.
 
-    The result is always empty for an external cluster.
+    The groups are known even before any node detects the split. The result is always empty for an
+    external cluster.
     """
     cuts = [fault for fault in faults if fault.kind in ("partition", "isolate")]
     if not cuts or any(nodes[name].telling is not None for name in observers):
@@ -349,8 +355,8 @@ def _intersect_groupings(
 
 
 def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> tuple[tuple[NodeId, ...], ...]:
-    """Sort groups by descending size, and their members by `order`. A single group gives an empty
-    result.
+    """Sort groups of nodes from largest to smallest, and sort each group's members by `order`.
+    Return an empty tuple if there is only one group.
     """
     if len(groups) < 2:
         return ()
@@ -517,10 +523,10 @@ def find_split_sides(
 def considered_dead_by(
     nodes: Mapping[NodeId, NodeView], name: NodeId, others: Iterable[NodeId]
 ) -> set[NodeId]:
-    """Return the members of `others` that a node considers dead or removed.
+    """Return the nodes in `others` that the named node considers dead or removed.
 
-    An opinion about a member's earlier process counts only if its current process also considers
-    the node dead.
+    If a peer has restarted since it was marked as dead, it is included only if it also considers
+    the named node dead.
     """
     beliefs = nodes[name].beliefs
     return {
@@ -531,8 +537,8 @@ def considered_dead_by(
 
 
 def _accuses(node: NodeView, other: NodeView, least: MemberState) -> bool:
-    """Return whether `node`, since it started, has marked `other` as being in the state `least` or
-    a worse state.
+    """Return whether `node` considers `other` to be in the state `least` or worse, such as suspect
+    or dead. Only opinions formed since `node` started count.
     """
     belief = node.beliefs.get(other.name)
     return (

@@ -34,8 +34,8 @@ def supervised_applications(node: NodeView) -> list[RunningApplication]:
 
 
 def chosen_application(node: NodeView, name: str) -> RunningApplication | None:
-    """Return the application called `name`. Fall back to the one that started last, which is
-    usually the user's own.
+    """Return the node's application called `name`. If there is none, return the application that
+    started last, which is usually the user's own.
     """
     applications = supervised_applications(node)
     return next(

@@ -39,8 +39,8 @@ def diagnose(
     clients_served: bool = False,
     must_start: Iterable[NodeId] = (),
 ) -> Finding:
-    """Create an alarm that identifies the cause of a problem. `short` is a full sentence that names
-    the cause.
+    """Create an alarm that describes a problem's impact, its cause and the next step. `short` is a
+    brief but complete sentence that names the cause.
     """
     return Finding(
         code,

@@ -52,11 +52,10 @@ _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(
 def run_checks(
     view: ClusterView, judged: Agreement, now: int, *, requests_fail: bool
 ) -> list[Finding]:
-    """Run all health checks, and return their alarms together with the adapter's, most severe
-    first.
+    """Run all health checks and return the alarms, most severe first.
 
-    `requests_fail` is true if a workload has measured failures. In that case, no alarm claims that
-    clients are still served.
+    Alarms from an external system's adapter are included. Set `requests_fail` if a workload has
+    measured failures, so that no alarm says that clients are still being served.
     """
     reported = [finding for finding in view.troubles if finding.alarm]
     own = _data_loss_alarms(view, now)
@@ -163,8 +162,8 @@ def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
 
 
 def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
-    """Return the members that restarted with empty data directories, if there are enough of them to
-    have lost keys.
+    """Return the nodes that restarted with empty data directories. The result is empty unless so
+    many nodes did so that keys might have been lost.
     """
     live = [node for node in view.nodes.values() if is_live(node, now)]
     new = {name for node in live for name in node.new_disks}
@@ -180,8 +179,10 @@ def empty_disks_text(names: tuple[NodeId, ...], most: int = 5) -> str:
 
 
 def _split_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    """Return the alarm for a network split. It names the minority sides, or all sides if the
-    largest two are equal.
+    """Return an alarm if the network is split.
+
+    The alarm names the nodes outside the largest group. If the two largest groups have the same
+    size, it names all groups.
     """
     if secret := find_secret_mismatch(view, judged, now):
         return secret.alarm
@@ -213,8 +214,8 @@ def _alarm_code_for(view: ClusterView, now: int, state: str, names: list[NodeId]
 
 
 def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
-    """Return whether the nodes in `refusing` leave fewer working disks than the write quorum
-    requires.
+    """Return whether too few disks accept writes to form a write quorum. `refusing` lists the nodes
+    whose disks reject writes.
     """
     live = sum(is_live(node, now) for node in view.nodes.values())
     needed = max((node.write_quorum for node in view.nodes.values()), default=0)
@@ -222,7 +223,8 @@ def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
 
 
 def disks_refuse(names: list[NodeId], most: int = 5) -> str:
-    """Return a subject and verb, such as "n1's disk rejects" or "the disks of n1 and n2 reject".
+    """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
+    of n1 and n2 reject".
 
     If there are more than `most` nodes, they are counted instead of listed.
     """
@@ -382,9 +384,9 @@ matches the period of `RecentOperations.failed_lately`.
 
 
 def check_failing_operations(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
-    """Return an alarm for the nodes at which many reads and writes fail, or None if there are none.
+    """Return an alarm if many reads and writes fail on some nodes, or else None.
 
-    The result is also None if the verdict already explains the failures: the cluster is split, too
+    No alarm is raised if a known problem already explains the failures: the cluster is split, too
     few nodes or disks remain, or a node is dead, has just returned or has a different secret.
     """
     nodes = failing(view.nodes, now)
@@ -412,9 +414,11 @@ def check_failing_operations(view: ClusterView, judged: Agreement, now: int) -> 
 
 
 def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
-    """Return whether every request at one of `nodes` fails although a `majority` cluster has a master.
+    """Return whether one of `nodes` fails every request even though the cluster has an elected
+    master.
 
-    A lower share of failures is the normal cost of an election, and so are failures just after a start.
+    This applies only to the `majority` architecture. Partial failures are ignored, because they are
+    normal during an election. Failures just after a node starts are ignored too.
     """
     newest = max(node.started_at for node in view.nodes.values())
     return (

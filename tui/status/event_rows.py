@@ -161,7 +161,9 @@ def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
 
 
 def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
-    """Join the groups in which the same nodes report the same event about different subjects."""
+    """Merge groups of log lines that differ only in the node that they are about. For example,
+    reports that the same nodes suspect n3 and n4 become one group.
+    """
     merged: list[list[EventLine]] = []
     growing: dict[tuple[str, int, frozenset[NodeId]], list[EventLine]] = {}
     for group in groups:

@@ -14,12 +14,16 @@ ANSWERED_BRIEF: Final = "Serving; "
 
 
 def mid_sentence(text: str, names: Container[str]) -> str:
-    """Return `text` with a lowercase first letter, unless it starts with one of the node names."""
+    """Lowercase the first letter of `text`, so that it can continue a sentence. Text that starts
+    with a node name is left unchanged.
+    """
     return text if text.partition(" ")[0] in names else text[:1].lower() + text[1:]
 
 
 def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
-    """Return a finding's impact and age, preceded by a note if all clients are still being served."""
+    """Return a one-line summary of a problem: its impact and how long it has lasted. If all clients
+    are still being served, the summary says so first.
+    """
     finding = upgrade(finding)
     text = (brief and finding.short) or finding.impact
     if finding.clients_served:
@@ -39,10 +43,11 @@ def describe(finding: Finding, age: str = "") -> str:
 def describe_within(
     finding: Finding, width: int, nodes: Container[str], age: str = "", *, brief: bool = False
 ) -> tuple[str, bool]:
-    """Return the longest description that fits `width` columns, and whether its detail is complete.
+    """Describe a problem in at most `width` columns. Return the text, and whether its explanation
+    is complete.
 
-    The age is dropped first, then the names in `nodes` are abbreviated, and only then is the detail shortened.
-    If nothing fits, the result is the bare impact.
+    To make the text fit, the age is dropped first, then the names in `nodes` are abbreviated, and
+    then the explanation is shortened. If nothing fits, only the impact is returned.
     """
     names = [name for name in dict.fromkeys(NAME.findall(describe(finding))) if name in nodes]
     abbreviations = [cut for room in (64, 24, 16, 10, 6) if (cut := short_names(names, room))]
@@ -63,7 +68,7 @@ def _with_detail(head: str, detail: str) -> str:
 
 
 def _details(finding: Finding) -> Iterator[str]:
-    """Yield the forms of the detail, from the most to the least informative."""
+    """Yield progressively shorter versions of a problem's explanation."""
     if is_legacy(finding):
         yield from legacy_details(finding)
         return

@@ -40,7 +40,9 @@ LOST_US: Final = 10_000_000
 
 
 class Assessment(Struct, frozen=True):
-    """The findings about a cluster, and their order in the verdict."""
+    """The result of a cluster health check: all problems and notices, and their order in the status
+    line.
+    """
 
     findings: tuple[Finding, ...]
     """All findings: first the alarms by descending severity, and then the informational findings.
@@ -64,8 +66,8 @@ class _Draft(NamedTuple):
     lead: int
 
     def preceded_by(self, alarm: Finding, lead: int) -> _Draft:
-        """Return a draft status line that starts with a more severe alarm and omits the count of
-        available replicas.
+        """Return a copy of the draft status line with a more severe alarm at the start. The count
+        of available replicas is removed.
         """
         return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
 
@@ -79,7 +81,9 @@ def findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
 
 
 def assess(view: ClusterView, now: int) -> Assessment:
-    """Return the findings about the cluster at time `now`, with their order in the verdict."""
+    """Assess the cluster's health at time `now`. Return all problems and notices, and their order
+    in the status line.
+    """
     return _ASSESSMENTS.get(view, now, lambda: _assess(view, now))
 
 
@@ -182,8 +186,8 @@ def _add_causes(case: VerdictContext, draft: _Draft) -> _Draft:
 
 
 def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
-    """Put findings about the actual or possible loss of acknowledged data at the start of the
-    verdict.
+    """Put warnings about data loss at the start of the status line. They cover acknowledged writes
+    that are lost or might be lost.
     """
     view, load, lead = case.view, case.view.load, max(draft.lead, 1)
     if lost := case.alarm("audit-failed"):
@@ -206,8 +210,8 @@ def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
 
 
 def _extra_findings(case: VerdictContext) -> list[Finding]:
-    """Return the findings that the full health summary must mention to be consistent with the exit
-    status.
+    """Return additional problems to list in the full health summary, so that the summary always
+    explains the command's exit status.
     """
     view, judged = case.view, case.judged
     extra = [finding for finding in view.troubles if finding.alarm]

@@ -37,7 +37,9 @@ def has_full_disk(node: NodeView) -> bool:
 
 
 def fault_amounts(fault: FaultInjected) -> tuple[tuple[NodeId, int], ...]:
-    """Return `FaultInjected.amounts`, which an older node reports only in `detail`."""
+    """Return the size of an injected network fault for each peer. For an older node, the sizes are
+    parsed from the text in `detail`.
+    """
     rule = _FAULT_RULES.get(fault.kind)
     if fault.amounts or rule is None:
         return fault.amounts
@@ -48,13 +50,15 @@ def fault_amounts(fault: FaultInjected) -> tuple[tuple[NodeId, int], ...]:
 
 
 def is_legacy(finding: Finding) -> bool:
-    """Return whether the finding has none of the fields that release 0.2 added."""
+    """Return whether a problem report is in the format of release 0.1, which lacks the fields that
+    release 0.2 added.
+    """
     return not (finding.subcode or finding.next_step or finding.short_cause or finding.short_step)
 
 
 def upgrade(finding: Finding) -> Finding:
-    """Convert a finding from release 0.1, setting the flags that were then encoded in its impact
-    text.
+    """Convert a problem report from the format of release 0.1 to the current format. The old format
+    encoded some flags in the impact text.
     """
     if not is_legacy(finding):
         return finding
@@ -76,8 +80,8 @@ def is_unnoticed(finding: Finding) -> bool:
 
 
 def legacy_details(finding: Finding) -> tuple[str, ...]:
-    """Return progressively shorter forms of an old finding's cause, which also contains the
-    suggested next step.
+    """Return progressively shorter explanations for a problem report from release 0.1. In that
+    format, one field contains both the cause and the suggested next step.
     """
     cause, _, advice = finding.cause.partition("; ")
     first = _FIRST_CLAUSE.findall(cause)[0]

@@ -35,8 +35,8 @@ def matching_views(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
 def _opinion(
     view: ClusterView, judged: Agreement, observer: NodeId, name: NodeId
 ) -> MemberOpinion | None:
-    """Return the epoch and the state that an observer has recorded for a member, or None for a
-    former or unknown member.
+    """Return the epoch and the state of member `name` according to the node `observer`. Return None
+    if the member is unknown or no longer belongs to the cluster.
     """
     if observer == name:
         newest = judged.subjects[name].newest
@@ -48,8 +48,8 @@ def _opinion(
 
 
 def seen_alive_by(view: ClusterView, judged: Agreement, name: NodeId) -> tuple[int, int]:
-    """Return how many of the other reporting nodes consider a node alive, and the total number of
-    other reporting nodes.
+    """Return how many peers consider a node alive, as (count, total). Only peers that report to the
+    dashboard are counted.
     """
     beliefs = [view.nodes[other].beliefs.get(name) for other in judged.observers if other != name]
     return sum(b is not None and b.state is MemberState.ALIVE for b in beliefs), len(beliefs)

@@ -88,7 +88,9 @@ _TERMS: Final[dict[str, MessageTerms]] = {
 
 
 def message_terms(kind: str) -> MessageTerms:
-    """Return the terms for a message kind. A kind without an entry is labelled with its own name."""
+    """Return the labels and the explanation that diagrams show for a kind of message. An unknown
+    kind is labelled with its own name.
+    """
     return _TERMS.get(kind) or MessageTerms(
         (kind, kind[:4]), "Message", "{source} sends a message to {target}."
     )

@@ -20,14 +20,14 @@ _TCP_ERRORS: Final = {"timeout": "time out", "refused": "are refused", "closed":
 
 
 class _Path(NamedTuple):
-    """A problem and the node that reports it."""
+    """A network problem between two nodes, together with the node that reports it."""
 
     node: NodeId
     problem: PathProblem
 
 
 def check_network(view: ClusterView, judged: Agreement) -> list[Finding]:
-    """Return one alarm for each kind of path problem that the live nodes report."""
+    """Return one alarm for each kind of network problem that the live nodes report."""
     paths = [
         _Path(name, problem)
         for name in judged.observers
@@ -72,8 +72,8 @@ def _endpoints(paths: list[_Path]) -> tuple[NodeId, ...]:
 
 
 def _describe_paths(paths: list[_Path], most: int) -> str:
-    """Describe the affected network paths by naming the node that they all share, or by listing all
-    endpoints if they share none.
+    """Describe where network problems occur. If all affected connections involve one node, the text
+    names that node. Otherwise it lists all nodes involved.
     """
     ends = _endpoints(paths)
     shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]

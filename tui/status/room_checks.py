@@ -28,7 +28,9 @@ _Reports = dict[NodeId, RoomCode]
 
 
 def check_room_code(view: ClusterView, judged: Agreement) -> list[Finding]:
-    """Return the alarms about the room code of the live nodes."""
+    """Check the application code that defines rooms on each live node, and return an alarm for each
+    problem, such as differing versions.
+    """
     reports = {
         name: code for name in judged.observers if (code := view.nodes[name].room_code) is not None
     }
@@ -149,7 +151,9 @@ def _worker_fails(reports: _Reports) -> Finding | None:
 
 
 def _examples(names: list[str], count: int) -> str:
-    """Return the first few of `count` names, and the number of the remaining names."""
+    """Format a list of names for a message, such as "`a`, `b` and 5 more". `count` is the total
+    number of names.
+    """
     shown = names[:ROOMS_NAMED_MAX]
     text = ", ".join(f"`{printable(name)}`" for name in shown)
     return f"{text} and {count - len(shown):,} more" if count > len(shown) else text

@@ -93,8 +93,8 @@ def _build(story: Story, architecture: ArchitectureName, polled: bool) -> Sequen
 
 
 def has_client(story: Story) -> bool:
-    """Return whether an operation's trace starts with the client's request, rather than with a
-    request that another node forwarded untraced.
+    """Return whether the trace of an operation includes the client's request. It doesn't if the
+    request came through another node that did not trace it.
     """
     kinds = {arrow.kind for arrow in story.arrows}
     return story.subject == "operation" and (
@@ -268,7 +268,9 @@ class _Operation:
         return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
 
     def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
-        """Yield a note if a master reports replicas for which the trace contains no request."""
+        """Yield a diagram note about replicas that are missing from the trace. These are replicas
+        that the master lists in its result, but to which no traced request was sent.
+        """
         relays = (*_FORWARDS, *_RESULTS)
         reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
         missing = [name for name in result.replicas if name != fact.node and name not in reached]
@@ -329,8 +331,10 @@ def _role_of(result: OperationFinished) -> str:
 
 
 def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
-    """Yield the diagram rows of a failure detection: the first missed probe, the messages, and the
-    first and last node to report each state.
+    """Yield the rows of a sequence diagram that shows how a node's failure was detected.
+
+    The rows show the first missed probe, the messages, and the first and last node to report each
+    state.
     """
     arrows = {arrow.sent: arrow for arrow in story.arrows}
     changes: dict[MemberState, list[Fact]] = {}
@@ -366,10 +370,9 @@ def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
 
 
 def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
-    """Add an explanation to a row for a membership change that was found by polling an external
-    system.
+    """Return a diagram row with a note that its membership change was found by polling.
 
-    The mechanism and the exact time of such a change are unknown.
+    An external system doesn't report how or exactly when such a change happened.
     """
     text = (
         f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}."

@@ -72,8 +72,8 @@ _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
 class VerdictContext(NamedTuple):
-    """The cluster view and the values derived from it, which are the shared input for building the
-    health summary.
+    """The inputs for building the cluster's health summary: the cluster view, and values that are
+    precomputed from it.
     """
 
     view: ClusterView
@@ -137,8 +137,10 @@ def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
 
 
 def _one_sided_split(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
-    """Return the sides of a network split in which a running node is marked as dead but still
-    considers its peers alive.
+    """Return the groups of nodes in an asymmetric network split, or an empty tuple if there is
+    none.
+
+    In such a split, a running node is marked as dead by its peers, but still considers them alive.
     """
     alone = [side[0] for side in judged.parted if len(side) == 1]
     dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
@@ -248,8 +250,8 @@ def _describe_join_progress(
 
 
 def describe_absent(case: VerdictContext) -> Finding | None:
-    """Return a message about the nodes of a restarted cluster that are still down after the other
-    nodes have joined.
+    """Return a message about nodes that didn't come back when the cluster was restarted. It appears
+    only after the other nodes have joined.
     """
     known = case.view.nodes.values()
     first = min((n.started_at for n in known if n.started_at), default=case.now)
@@ -271,8 +273,8 @@ def describe_absent(case: VerdictContext) -> Finding | None:
 
 
 def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
-    """Describe a cluster without an open incident: its agreement, transfers, silent nodes or latest
-    recovery.
+    """Describe a cluster that has no ongoing failure. The messages can cover membership agreement,
+    partition transfers, nodes that don't report, or the latest recovery.
     """
     view, judged, now = case.view, case.judged, case.now
     last = view.incidents[-1] if view.incidents else None
@@ -311,7 +313,9 @@ def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
 
 
 def _no_spare(case: VerdictContext) -> Finding | None:
-    """Return a notice if the quorum needs every node, as it does by design in a two-node cluster."""
+    """Return a notice if the cluster can't tolerate any failure, because the quorum needs every
+    node. This is expected in a two-node cluster.
+    """
     nodes = [case.view.nodes[name] for name in case.judged.observers]
     needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
     if len(nodes) != needed or needed < 2 or architecture_of(case.view) != "masterless":
@@ -328,8 +332,8 @@ def _is_latest_event(case: VerdictContext, last: Incident) -> bool:
 
 
 def _main_incident(view: ClusterView, last: Incident) -> Incident:
-    """Return the main incident among overlapping incidents: the last injected fault, or otherwise
-    the incident with the most hints.
+    """Choose which of several overlapping incidents to report. The choice is the last injected
+    fault or, if there is none, the incident with the most hints.
 
     Incidents overlap because an isolated node marks its peers as dead, which opens incidents that
     end together with that node's own incident.
@@ -347,7 +351,9 @@ def _main_incident(view: ClusterView, last: Incident) -> Incident:
 
 
 def _with_available_nodes(case: VerdictContext, alarm: Finding) -> Finding:
-    """Return the alarm about failing HTTP APIs, with the nodes that clients can use instead."""
+    """Add advice to the alarm about failing HTTP APIs. The advice names the nodes that clients can
+    use instead.
+    """
     rest = [name for name in case.judged.observers if name not in alarm.nodes]
     if not rest:
         return alarm
@@ -559,7 +565,9 @@ def _all_replicas(ring: RingTable) -> Finding:
 
 
 def _writes_succeed(case: VerdictContext, replicas: int) -> bool:
-    """Return whether this many replicas form a quorum, and the workload's latest writes all succeeded."""
+    """Return whether writes are known to work with this number of replicas. The replicas must form
+    a quorum, and the workload's latest writes must all have succeeded.
+    """
     view, load = case.view, case.view.load
     quorum = max((node.write_quorum for node in view.nodes.values()), default=0)
     measured = load is not None and load.successes > 0 and not view.load_failed

@@ -43,13 +43,15 @@ def statement(
 
 
 def restate(alarm: Finding, summary: str, short: str) -> Finding:
-    """Return a copy of the alarm with the long and short wording for the status line."""
+    """Return a copy of an alarm with different display text. `summary` is used in a wide status
+    line, and `short` in a narrow one.
+    """
     return replace(alarm, summary=summary, short=short)
 
 
 def identity(finding: Finding) -> tuple[object, ...]:
-    """Return a key that identifies a finding, even if the finding has been reworded for the status
-    line.
+    """Return a key that identifies a problem or notice. The key stays the same if only the display
+    text changes.
     """
     return finding.code, finding.subcode, finding.nodes, finding.impact, finding.cause
 
@@ -74,13 +76,13 @@ def short_text(finding: Finding) -> str:
 
 
 def agreeing(names: Sized, singular: str, plural: str) -> str:
-    """Return the word form that agrees in number with `names`."""
+    """Return `singular` if there is exactly one name, and `plural` otherwise."""
     return singular if len(names) == 1 else plural
 
 
 def with_verb(names: Sequence[NodeId], singular: str, plural: str, most: int = 5) -> str:
-    """Return a subject and its verb, such as "n3 and n4 are". With more than `most` nodes, the
-    subject is a count instead of a list.
+    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `most`
+    nodes are counted instead of listed.
     """
     return f"{joined(list(names), most)} {agreeing(names, singular, plural)}"
 

@@ -85,7 +85,9 @@ def entry_id(story: Story, kept: KeptStories) -> str:
 
 
 def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int) -> Story | None:
-    """Return the trace for a list entry, or None if the trace buffer no longer contains an example."""
+    """Return the trace to show when the user selects a list entry. Return None if the trace buffer
+    no longer has a matching trace.
+    """
     if entry.story is not None:
         return entry.story
     roots = _roots(index, kept, entry.id, now)
@@ -105,8 +107,8 @@ def _own_id(story: Story) -> str:
 
 
 def _roots(index: TraceIndex, kept: KeptStories, name: str, now: int) -> Iterator[Fact]:
-    """Yield the first event of each completed trace of one kind of background traffic, newest
-    first.
+    """Find the completed traces of one kind of background traffic. Yield the first event of each
+    trace, newest first.
     """
     if name in _EXCHANGES:
         facts = index.openers(name)

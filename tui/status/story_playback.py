@@ -112,11 +112,11 @@ def rows_played(kept: KeptStories, now: int) -> int:
 
 
 def is_current(story: Story, view: ClusterView) -> bool:
-    """Return whether a trace is still current, meaning that no fault, membership change or
-    completed recovery has happened since it began.
+    """Return whether a trace still reflects the cluster's state.
 
-    In the trace of a failure detection, the suspicion and the death are part of the trace and don't
-    make it outdated.
+    A trace is outdated once a fault, a membership change or a completed recovery has followed its
+    start. For the trace of a failure detection, marking a node as suspect or dead doesn't count as
+    such a change.
     """
     own = ("suspect", "dead") if story.subject == "accusation" else ()
     changes = [mark.at for mark in view.marks if mark.kind not in own]
@@ -125,7 +125,9 @@ def is_current(story: Story, view: ClusterView) -> bool:
 
 
 def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
-    """Return whether a trace ends with a suspicion that all live nodes have since dropped."""
+    """Return whether a trace shows a false alarm: a node was suspected, but no live node suspects
+    it any more.
+    """
     if reported_states(story) != {MemberState.SUSPECT}:
         return False
     beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
@@ -152,8 +154,8 @@ def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptSto
 
 
 def _split_start(view: ClusterView, detection: Story, now: int) -> int:
-    """Return the start time of the network split during which a failure detection began, or 0 if
-    there was no split.
+    """Return the start time of the network split that was in effect when a failure detection began.
+    Return 0 if the network was not split then.
     """
     for incident in reversed(view.incidents):
         if incident.fault == "partition":
@@ -164,8 +166,10 @@ def _split_start(view: ClusterView, detection: Story, now: int) -> int:
 
 
 def _more_complete(old: Story | None, new: Story) -> Story:
-    """Return the new trace, or the old trace if both have the same first event and the new one is
-    identical or has fewer steps.
+    """Choose between a saved trace and a newly built one.
+
+    The new trace is normally returned. The old trace is kept if both start with the same event and
+    the new one is identical or shorter.
     """
     if old is None or old.root != new.root:
         return new
@@ -301,7 +305,9 @@ def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Stor
 
 
 def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
-    """Return the most instructive trace among the first few operations in `starts`."""
+    """Choose the best operation to show as an example, and return its trace. Only the first few
+    operations in `starts` are considered.
+    """
     roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
     if not roots:
         return None
@@ -309,8 +315,8 @@ def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story
 
 
 def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
-    """Return the first trace with the highest score, without building traces that cannot reach that
-    score.
+    """Return the trace with the highest score. In a tie, the first one is chosen. To save time,
+    traces that can't win are never built.
     """
     bounds = [(_score_bound(index, root), -position) for position, root in enumerate(roots)]
     built: dict[tuple[tuple[bool, ...], int], Story] = {}

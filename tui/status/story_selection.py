@@ -84,7 +84,9 @@ def keep_stories(
 def after_story_key(
     look: StorySelection, action: Action, view: ClusterView, now: int
 ) -> StorySelection | None:
-    """Return the selection after a shortcut, or None if the Messages tab doesn't handle it."""
+    """Apply a keyboard shortcut to the Messages tab, and return the new selection. Return None if
+    the tab doesn't handle the shortcut.
+    """
     match action:
         case "next_node" | "previous_node":
             move = select_adjacent_step if look.true_scale else _select_adjacent_row
@@ -114,8 +116,8 @@ def after_story_key(
 def after_story_click(
     look: StorySelection, target: str, view: ClusterView
 ) -> StorySelection | None:
-    """Return the selection after a click on a trace or on one of its steps, or None for any other
-    target.
+    """Apply a mouse click to the Messages tab, and return the new selection. Return None if the
+    click was not on a trace or a step.
     """
     now = max(view.at, look.kept.at)
     if target.startswith(ROW_TARGET):
@@ -182,10 +184,10 @@ def _select_adjacent_entry(
 
 
 def undo_selection(look: StorySelection) -> StorySelection | None:
-    """Undo one level of selection: close the true-scale diagram, unpin the trace, or clear the
-    filter, in that order.
+    """Go back one level in the Messages tab, and return the new selection.
 
-    Return None if there is nothing to undo.
+    Successive calls close the time-scaled diagram, unpin the trace, and clear the filter. Return
+    None if there is nothing to undo.
     """
     if look.true_scale:
         return replace(look, true_scale=False, zoom=0)
@@ -195,8 +197,8 @@ def undo_selection(look: StorySelection) -> StorySelection | None:
 
 
 def toggle_story_filter(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
-    """Show only the traces for the displayed trace's key or node, or clear that filter if it is
-    active.
+    """Switch the trace filter on or off. The filter shows only traces about the same key or node as
+    the displayed trace.
     """
     if look.only is not None:
         return replace(look, only=None)
@@ -221,7 +223,9 @@ def zoom_in(view: ClusterView, now: int, look: StorySelection) -> StorySelection
 
 
 def visible_step_range(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]:
-    """Return the range of steps that the true-scale diagram draws. A nonzero `most` limits its length."""
+    """Return the range of a trace's steps that is visible at the current zoom level. If `most` is
+    nonzero, the range has at most that many steps.
+    """
     count = len(story.steps)
     wanted = max(ZOOM_LEAST, count // ZOOM**look.zoom) if look.zoom else count
     wanted = min(wanted, count, most or count)
@@ -275,7 +279,9 @@ def pin_story(view: ClusterView, now: int, look: StorySelection) -> StorySelecti
 def select_adjacent_step(
     view: ClusterView, now: int, look: StorySelection, step: int
 ) -> StorySelection:
-    """Select the next (1) or previous (-1) step of the true-scale diagram, wrapping at the ends."""
+    """Select the next (1) or previous (-1) step in the time-scaled diagram of a trace. The
+    selection wraps around at the ends.
+    """
     story = displayed_story(view, now, look)
     if story is None:
         return look

@@ -126,7 +126,9 @@ class TraceIndex:
             yield from reversed(part.begins.values())
 
     def openers(self, kind: str) -> Iterator[Fact]:
-        """Yield the sent messages of one kind that have no traced cause, newest first."""
+        """Yield the messages of one kind that start an exchange between nodes, newest first. These
+        are the sent messages that no traced event caused.
+        """
         for part in reversed(self._parts):
             yield from reversed(part.openers.get(kind, ()))
 
@@ -136,7 +138,9 @@ class TraceIndex:
             yield from reversed(part.accusing)
 
     def of_key(self, key: str) -> Iterator[Fact]:
-        """Yield a key's results, siblings, read repairs and hints, oldest first."""
+        """Yield the events that concern one key, oldest first. They include operation results,
+        conflicting values, read repairs and hints.
+        """
         for part in self._parts:
             yield from part.keyed.get(key, ())
 

@@ -43,15 +43,17 @@ class _Electorate(NamedTuple):
 
     @property
     def risk(self) -> AlarmCode:
-        """The alarm code to use when a founding member cannot vote but the cluster is still serving
-        requests.
+        """The alarm code for a cluster that still serves requests although one of its founding
+        members can't vote.
         """
         return "no-spare" if self.voters <= self.majority else "copies-missing"
 
 
 def _electorate(view: ClusterView, judged: Agreement) -> _Electorate | None:
-    """Group the founders by whether they can vote. Return None if no node reports its founders, or
-    if only a sample of the nodes is watched.
+    """Group the cluster's founding members by whether they can vote in elections.
+
+    Return None if no node reports the founding members, or if the dashboard watches only a sample
+    of the nodes.
     """
     reports = {
         name: state for name in judged.observers if (state := view.nodes[name].voting) is not None
@@ -73,7 +75,9 @@ def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool
 
 
 def check_voters(view: ClusterView, judged: Agreement, now: int) -> list[Finding]:
-    """Return the alarms about conflicting founders, and about founders that have no vote."""
+    """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
+    about who they are, or if some of them can't vote.
+    """
     electorate = _electorate(view, judged)
     if electorate is None:
         return []
@@ -85,8 +89,8 @@ def check_voters(view: ClusterView, judged: Agreement, now: int) -> list[Finding
 
 
 def awaited_founders(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
-    """Return the founding members that must regain the right to vote before a rolling restart stops
-    another node.
+    """Return the founding members that a rolling restart must wait for. They must be able to vote
+    again before another node is stopped.
     """
     electorate = _electorate(view, judged)
     if electorate is None:
@@ -185,7 +189,9 @@ def _founders_differ(electorate: _Electorate, *, serving: bool) -> Finding | Non
 
 
 def _founder_missing(view: ClusterView, electorate: _Electorate) -> Finding | None:
-    """Return the alarm for founders that are not members. Other checks cover members that are down."""
+    """Return an alarm if a founding member is missing from the cluster's member list. Members that
+    are listed but down are covered by other checks.
+    """
     names = tuple(name for name in electorate.absent if name not in view.nodes)
     if not names:
         return None

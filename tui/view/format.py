@@ -52,8 +52,8 @@ class StatusLine(Struct, frozen=True):
         return f"{self.text} {self.rest}" if self.rest else self.text
 
     def within(self, width: int) -> str:
-        """Return the longest form of the message that fits in `width`, or the shortest form
-        truncated with an ellipsis.
+        """Return the longest version of the message that fits in `width` characters. If none fits,
+        the shortest version is truncated with an ellipsis.
         """
         for variant in (self.text, self.short):
             if variant and len(variant) <= width:
@@ -62,8 +62,8 @@ class StatusLine(Struct, frozen=True):
         return variant[: max(0, width - 1)].rstrip() + "…"
 
     def spans_within(self, width: int) -> tuple[Span, ...]:
-        """Return the positions of the findings in the text that `within` chooses. The last
-        positions can lie beyond the end of a truncated text.
+        """Return the character range of each finding in the status line at the given width. If the
+        text is truncated, the last ranges can extend past its end.
         """
         return self.spans if len(self.text) <= width or not self.short else self.short_spans
 
@@ -161,8 +161,8 @@ def counted(count: int, one: str, many: str = "") -> str:
 
 
 def share_of_keys(ring: RingTable, partitions: int) -> str:
-    """Describe a number of partitions in the system's terms, such as "12 of 64 partitions" or "67%
-    of the slots".
+    """Describe a portion of the key space, such as "12 of 64 partitions". For a system that uses
+    hash slots, the text is like "67% of the slots".
     """
     if not ring.slots:
         return f"{partitions} of {ring.partitions} partitions"

@@ -20,7 +20,9 @@ VALUE_CHARS_MAX: Final = 200
 
 
 class KeyOperation(Struct, frozen=True):
-    """A request, and its result once the outcome is no longer "pending"."""
+    """A read or write of one key that the user makes from the dashboard. It also holds the result
+    once the request has finished.
+    """
 
     kind: Literal["put", "get"]
     key: str

@@ -36,11 +36,13 @@ use.
 
 
 class DamagedError(Exception):
-    """The bytes are not a valid chunk."""
+    """Raised when a compressed chunk of recorded events is corrupt."""
 
 
 class ChunkColumns(Struct, frozen=True, array_like=True):
-    """The envelope fields of a chunk. Except for `lives`, each list has one entry per fact."""
+    """The metadata of a chunk of events, stored column by column. Each list except `lives` has one
+    entry per event.
+    """
 
     lives: list[tuple[NodeId, int]]
     """The distinct (node, epoch) pairs of the chunk's facts."""
@@ -80,7 +82,9 @@ def _payloads() -> msgspec.msgpack.Decoder[list[Payload]]:
 
 
 def pack(facts: Sequence[Fact], seen: Sequence[int]) -> bytes:
-    """Pack facts into a chunk. `seen` has the collector's time for each fact."""
+    """Compress a batch of events into a chunk of bytes. `seen` has the time at which each event was
+    collected.
+    """
     sources: dict[tuple[NodeId, int], int] = {}
     latest: list[int] = []
     source_indexes: list[int] = []

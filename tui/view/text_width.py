@@ -40,10 +40,10 @@ def char_width(char: str) -> int:
 
 
 def to_cells(text: str) -> list[str]:
-    """Split text into cells.
+    """Split text into terminal cells, one per column.
 
-    Joiners, variation selectors and other invisible characters are dropped, because terminals disagree
-    about their effect on the width.
+    Joiners, variation selectors and other invisible characters are dropped, because terminals
+    disagree about their effect on the width.
     """
     cells: list[str] = []
     last = -1
@@ -76,7 +76,9 @@ def pad(text: str, width: int) -> str:
 
 
 def without_halves(cells: list[str]) -> list[str]:
-    """Return the cells with a space in place of each wide character that has lost one of its halves."""
+    """Replace each cut-off wide character with a space, and return the cells. A wide character
+    takes two terminal cells, and is cut off if one of them is missing.
+    """
     whole = cells.copy()
     after_wide = False
     for x, cell in enumerate(cells):
@@ -88,7 +90,9 @@ def without_halves(cells: list[str]) -> list[str]:
 
 
 def by_column(cells: list[str]) -> str:
-    """Return one character per cell, so that an index into the result is a column."""
+    """Convert terminal cells to a string with exactly one character per cell. An index into the
+    string is then a column number.
+    """
     text = "".join(cells)
     if len(text) == len(cells) and is_narrow(text):
         return text
