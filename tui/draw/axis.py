@@ -81,7 +81,9 @@ class AxisPiece(NamedTuple):
 
 
 class AxisCut(NamedTuple):
-    """The columns [left, right) that represent an omitted idle period."""
+    """A break in a time axis, where an idle period is left out. The break covers the columns [left,
+    right).
+    """
 
     left: int
     right: int
@@ -105,7 +107,9 @@ class CutTimeAxis(Struct, frozen=True):
         return piece.left + max(0, at - piece.since) * width // span
 
     def covers(self, at: int) -> bool:
-        """Return whether a time is within the axis and outside every omitted gap."""
+        """Return whether the axis shows the given time. Times in an omitted idle period are not
+        shown.
+        """
         return any(piece.since <= at <= piece.until for piece in self.pieces)
 
     @property
@@ -214,8 +218,8 @@ class ValueAxis(Struct, frozen=True):
 
 
 def linear_axis(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
-    """Return a linear axis from zero to a round value above all values, with one tick in the
-    middle.
+    """Return a linear chart axis that fits all the values. The axis runs from zero to a round
+    number and has one tick in the middle.
     """
     top = max((value for value in values if value is not None), default=0.0)
     top = max(top, least)

@@ -138,7 +138,9 @@ class _Painter:
     def _label(
         self, text: str, places: Iterable[Box], ink: Ink, *, over_band: bool = False
     ) -> Box | None:
-        """Write a label at the first free place, and return that place."""
+        """Write a label in the first unoccupied box in `places`. Return that box, or None if all
+        are occupied.
+        """
         box = next((box for box in places if self._is_free(box, over_band=over_band)), None)
         if box is not None:
             self.frame.text(box.x, box.y, text, ink.fg, bg=ink.bg, bold=ink.bold)
@@ -146,7 +148,9 @@ class _Painter:
         return box
 
     def _outside_band(self, home: Box, rows: int) -> Iterable[Box]:
-        """Yield the candidate label positions near `home` whose centre is outside the ring."""
+        """Yield possible positions for a label near the box `home`. Only positions whose centre is
+        outside the ring are included.
+        """
         centre_x, centre_y = self.band.centre
         for box in nearby(home, home.width // 2 + 4, rows):
             x, y = _centre(box)
@@ -224,7 +228,9 @@ class _Painter:
         self.reserved.append(self.areas[node.name])
 
     def _paint_nodes(self) -> list[tuple[NodeBox, Point]]:
-        """Draw the nodes that get a box, and return the others with their positions."""
+        """Draw as many nodes as possible as labelled boxes. Return the remaining nodes with their
+        positions.
+        """
         boxes = circle_layout(self.arena, max((len(node.label) for node in self.nodes), default=0))
         if boxes is not None:
             for node, box in zip(self.nodes, boxes, strict=True):
@@ -248,7 +254,9 @@ class _Painter:
         return [home for home in homes if home[0].name not in self.areas]
 
     def _paint_dots(self, unnamed: list[tuple[NodeBox, Point]]) -> None:
-        """Draw each unnamed node as a symbol, or as a braille dot if there are too many for that."""
+        """Draw the nodes that have no room for a name. Each node is one symbol, or one braille dot
+        if the picture is crowded.
+        """
         if not unnamed:
             return
         frame, glyphs = self.frame, self.drawing.glyphs
@@ -373,11 +381,11 @@ def _curve(start: Point, end: Point, bend: float) -> list[Point]:
 def _route(
     arena: Arena, source: Box, target: Box, obstacles: tuple[Box, ...], two_way: bool, lost: bool
 ) -> tuple[Point, ...]:
-    """Return the straightest path between two nodes that avoids the obstacles, or the best path if
-    none avoids them all.
+    """Return the points of an arrow between two nodes.
 
-    Arrows in opposite directions bend away from each other. The arrow of a lost message ends at the
-    line that divides a network split.
+    The straightest path that avoids the obstacles is chosen. If no path avoids them all, the least
+    obstructed path is chosen. Arrows in opposite directions bend away from each other. The arrow of
+    a lost message ends at the line that divides a network split.
     """
     others = [box for box in obstacles if box not in (source, target)]
     best: tuple[int, tuple[Point, ...]] | None = None

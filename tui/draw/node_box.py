@@ -33,7 +33,9 @@ _FONT: Final = {
 
 
 class Tag(NamedTuple):
-    """A label on a node's bottom row. A node of one row shows only the symbol."""
+    """A label on the bottom row of a node's box. If the box is only one row high, only the label's
+    symbol is shown.
+    """
 
     symbol: str
     texts: tuple[str, ...]
@@ -57,7 +59,9 @@ class NodeBox(NamedTuple):
 
 
 def drawn_area(node: NodeBox, box: Box) -> Box:
-    """Return the cells that a node covers. A hollow frame is larger than a filled box."""
+    """Return the rectangle that a drawn node covers. A node that is down is drawn as an outline,
+    which is larger than the usual filled box.
+    """
     if box.height == 1:
         return box if node.tags else box._replace(width=box.width - 1)
     if node.condition == "down":

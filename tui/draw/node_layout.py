@@ -55,16 +55,18 @@ class Arena(NamedTuple):
         return not self.enclosed or hypot(dx, dy) <= self.radius
 
     def side_at(self, box: Box) -> int:
-        """Return the side whose sector contains the middle of a box."""
+        """Return the index of the side of a network split in which a box is drawn. Each side has a
+        sector of the circle, and the centre of the box decides.
+        """
         dx = (2 * box.x + box.width - self.width) * DOTS_X
         dy = (2 * box.y + box.height - self.height) * DOTS_Y
         return int((atan2(dx, -dy) / tau - 0.5) % 1.0 * len(self.sides)) % len(self.sides)
 
     def turn(self, side: int, fraction: float) -> float:
-        """Return the angle, as a fraction of the full circle, of a position within the sector of
-        one side of a network split.
+        """Convert a position within one side of a network split to an angle on the circle of nodes.
 
-        The first side is on the left.
+        Each side has its own sector of the circle, and the first side is on the left. The angle is
+        a fraction of the full circle.
         """
         if len(self.sides) == 1:
             return fraction
@@ -72,7 +74,9 @@ class Arena(NamedTuple):
 
 
 def overlaps(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
-    """Return whether a box, widened by `gap` columns on each side, overlaps any box in `others`."""
+    """Return whether a box overlaps any box in `others`. The box is first widened by `gap` columns
+    on each side.
+    """
     left, top, width, height = box
     left, right, bottom = left - gap, left + width + gap, top + height
     return any(x < right and left < x + w and y < bottom and top < y + h for x, y, w, h in others)
@@ -128,8 +132,8 @@ def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
 
 def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tuple[Box, ...] | None:
     def reserved(box: Box) -> Box:
-        """Return a node's box enlarged to the size of a dead node's outline, so that the layout
-        doesn't shift when a node dies.
+        """Return the space to reserve for a node. The space fits the larger outline of a dead node,
+        so the layout doesn't shift when a node dies.
         """
         return box if height == 1 else Box(box.x - 1, box.y, width + 2, height + 1)
 

@@ -91,8 +91,8 @@ def paint_panel(
 ) -> Box:
     """Draw a panel's border and return the content area, which has a margin of one column.
 
-    A click on the title opens `tab`. `status` lists the variants of one label, longest first.
-    `legend` lists the entries of the bottom border, and those that don't fit are left out.
+    A click on the title opens `tab`. `status` lists alternative wordings of one label, longest
+    first. `legend` lists the entries of the bottom border. Entries that don't fit are left out.
     """
     if box.width < 4 or box.height < 2:
         return Box(box.x, box.y, 0, 0)

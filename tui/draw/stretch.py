@@ -22,8 +22,10 @@ class Slots(NamedTuple):
 
 
 def history_slots(first_at: int, now: int, columns: int, interval_us: int = 0) -> Slots:
-    """Divide the time from the first sample until now into at most `columns` slots, each at least
-    `interval_us` long.
+    """Divide a chart's history into equal time slots.
+
+    The history runs from the first sample until now. There are at most `columns` slots, and each is
+    at least `interval_us` long.
     """
     sampled_us = max(1, round(interval_us / _SLOT_STEP_US)) * _SLOT_STEP_US
     needed_us = min(SPAN_US, now - first_at) // max(1, columns - 1)
@@ -33,5 +35,5 @@ def history_slots(first_at: int, now: int, columns: int, interval_us: int = 0) -
 
 
 def stretched(series: Series, columns: int) -> Series:
-    """Repeat the values of a series so that it has one for each column."""
+    """Stretch a series to one value per column by repeating its values."""
     return [series[column * len(series) // columns] for column in range(columns)] if series else []

@@ -57,7 +57,9 @@ def background(palette: Palette) -> str:
 
 
 def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
-    """Yield the runs of one row from left to right, each background before its text."""
+    """Yield one row of a frame as groups of adjacent cells with the same style, from left to right.
+    A group's background comes before its text.
+    """
     x, plain = 0, theme.colours(Ink())[1]
     cells = frame.row(y)
     for index, run in groupby(frame.inks[y]):
@@ -72,7 +74,7 @@ def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
 
 
 def element(run: TextRun, y: int) -> str:
-    """Return the SVG element for a run in row `y`."""
+    """Return the SVG element that draws a group of identically styled cells in row `y`."""
     x, width = run.x * CELL_W, run.cells * CELL_W
     if not run.text:
         return (
@@ -96,7 +98,9 @@ because some fonts leave gaps between these characters or give them another widt
 
 
 def _shape(run: TextRun, y: int) -> str:
-    """Return the path for a run of block characters, merging adjacent quarters into rectangles."""
+    """Return an SVG path that draws a sequence of block characters. Adjacent filled quarters of
+    cells are merged into rectangles.
+    """
     parts: list[str] = []
     for half in range(2):
         bits = [QUARTERS[character] >> 2 * half for character in run.text]

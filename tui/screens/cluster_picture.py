@@ -150,7 +150,9 @@ def paint_picture(
     arrows: tuple[Arrow, ...] = (),
     numbered: bool = False,
 ) -> None:
-    """Draw the picture without a border. `numbered` numbers the partitions and the key's replicas."""
+    """Draw the picture of the cluster without a border. If `numbered` is set, the partitions and
+    the replicas of the key are labelled with numbers.
+    """
     if box.width < _DRAWING_MIN[0] or box.height < _DRAWING_MIN[1] or min(box.x, box.y) < 0:
         return
     state = ring_state(scene)
@@ -326,8 +328,8 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
 
 
 def table_conflict(scene: Scene) -> list[StyledText]:
-    """Return a legend entry if some nodes use a different partition table from the one that is
-    drawn.
+    """Return a legend entry that warns that the nodes disagree on the partition table. The result
+    is empty if all nodes use the table that is drawn.
     """
     state, nodes = ring_state(scene), scene.view.nodes
     if state.table is None or not state.has_ring:
@@ -406,10 +408,10 @@ def _sides(state: RingState) -> list[list[NodeId]]:
 def _tags(
     scene: Scene, state: RingState, location: Location | None, *, numbered: bool
 ) -> dict[NodeId, tuple[Tag, ...]]:
-    """Return labels for the nodes that store a replica of the followed key, and for fallback nodes
-    with hints for those replicas.
+    """Return the labels to draw on the nodes in the cluster picture.
 
-    During a network split, every node that stores hints gets a label.
+    A node gets a label if it stores a replica of the key that the user follows, or hints for such a
+    replica. During a network split, every node that stores hints gets a label.
     """
     tags: dict[NodeId, tuple[Tag, ...]] = {}
     nodes = scene.view.nodes
@@ -480,7 +482,9 @@ def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
     else:
 
         def sees(observer: NodeId, subject: NodeId) -> bool | None:
-            """Return whether a node sees another as alive, or None if it doesn't report."""
+            """Return whether `observer` considers `subject` alive. Return None if the observer
+            isn't reporting.
+            """
             if not is_live(nodes[observer], scene.now):
                 return None
             belief = nodes[observer].beliefs.get(subject)

@@ -32,7 +32,7 @@ class _Row(NamedTuple):
 
 
 def needs_diagnosis(scene: Scene) -> bool:
-    """Return whether this panel is more useful than the sequence of messages."""
+    """Return whether to show the Diagnosis panel instead of the Messages panel."""
     if not reports(scene.view, "messages"):
         return True
     return not scene.own and any(f.alarm and f.next_step for f in findings(scene.view, scene.now))
@@ -87,8 +87,9 @@ def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
 
 
 def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
-    """Shorten a problem's cause, and then its suggested next step, until both fit without cutting
-    off a command.
+    """Return a problem report that is shortened to fit the given size.
+
+    The cause is shortened first, and then the suggested next step. A command is never cut off.
     """
     causes = finding.cause, finding.short_cause or finding.cause, ""
     steps = (

@@ -21,8 +21,8 @@ from tui.view.series import bucketed, fill_gaps
 
 
 def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw how long each node has been missing a membership change that another node already knows
-    about.
+    """Draw how far each node's membership view lags behind. The lag is the time for which the node
+    has missed a change that another node already knows.
     """
     judged, history = agreement(scene.view, scene.now), scene.view.history
     inner = paint_panel(frame, box, "View lag", subtitle="within each side" * bool(judged.parted))
@@ -87,7 +87,9 @@ def _paint_missed_changes(
 
 
 def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """List the periods in which the views differed, newest last, with a bar for each duration."""
+    """Draw a list of the periods in which nodes disagreed about membership, newest last. A bar
+    shows the length of each period.
+    """
     periods = scene.view.disagreements
     ongoing = bool(periods) and not periods[-1].ended
     inner = paint_panel(

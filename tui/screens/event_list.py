@@ -29,7 +29,9 @@ def is_own(scene: Scene) -> bool:
 
 
 def merged_rows(scene: Scene) -> list[EventRow]:
-    """Return the merged log up to the moment shown. Routine maintenance appears only under a filter."""
+    """Return the rows of the cluster-wide event log, up to the time being displayed. Routine
+    maintenance events are included only if a filter is active.
+    """
     events = scene.view.events
     end = len(events)
     while end and events[end - 1].at > scene.now:
@@ -80,9 +82,10 @@ def paint_rows(
     origin: int = 0,
     precise: bool = False,
 ) -> None:
-    """Draw rows from the top of a box. Rows after `origin` show their offset from it.
+    """Draw event log rows from the top of a box.
 
-    With `precise`, every row shows its clock time with milliseconds, and the offset has its own column.
+    Events after the time `origin` show how much later they happened. With `precise`, every row
+    shows its clock time with milliseconds, and the offset has its own column.
     """
     glyphs = SETS[scene.glyphs]
     rows = rows[: box.height]
@@ -117,7 +120,9 @@ def paint_rows(
 
 
 def whole_clauses(text: str, room: int) -> str:
-    """Shorten a sentence at the end of a clause, or with an ellipsis if too little would remain."""
+    """Shorten a sentence to `room` columns by dropping its last clauses. If too little would
+    remain, truncate the sentence with an ellipsis instead.
+    """
     if text_width(text) <= room:
         return text
     ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= room]

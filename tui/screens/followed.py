@@ -31,8 +31,10 @@ def kept_stories(scene: Scene) -> KeptStories:
 
 
 def followed_key(scene: Scene) -> str:
-    """Return the key that the user follows, falling back to the key of the trace being replayed, or
-    an empty string.
+    """Return the key to highlight in the dashboard.
+
+    This is the key that the user chose to follow, or otherwise the key of the trace being replayed.
+    If there is neither, the result is an empty string.
     """
     if scene.followed_key:
         return scene.followed_key
@@ -52,10 +54,10 @@ def playing_rows(scene: Scene) -> tuple[Story | None, int]:
 
 
 def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
-    """Return an arrow for each request shown so far in the trace being replayed, with at most one
-    arrow per pair of nodes.
+    """Return the message arrows to draw in the cluster picture.
 
-    On the Messages tab, return only the selected step if there is one.
+    The arrows are the requests that the replay of a trace has shown so far, with at most one per
+    pair of nodes. If a step is selected on the Messages tab, only that step is returned.
     """
     if (story := scene.look.pictured) is not None:
         rows = sequence_of(story, scene.view).rows

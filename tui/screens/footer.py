@@ -48,7 +48,7 @@ def _spell(cap: str, glyphs: GlyphSet) -> str:
 
 
 def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
-    """Return the footer text for as many keyboard shortcuts as fit in `width` columns, including a
+    """Return the footer text, which lists as many keyboard shortcuts as fit. `width` includes a
     margin on each side.
     """
     return _parts(footer_actions(scene, screen), width, scene.glyphs)
@@ -77,7 +77,9 @@ def _caps(cap: str, actions: tuple[Action, ...]) -> list[FooterPart]:
 
 
 def _message(frame: Frame, scene: Scene) -> str:
-    """Return the notice, or else the event or the mark that the user has just moved to."""
+    """Return the message to show in the footer. A current notice has priority. Otherwise, the
+    message describes the timeline event or marker that the user has just jumped to.
+    """
     line = scene.line
     if scene.notice or line is None:
         return spell_for_glyphs(scene.notice, scene.glyphs)

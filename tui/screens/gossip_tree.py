@@ -65,8 +65,8 @@ _NEWS: Final = Memo[News | None](8)
 
 
 def latest_news(scene: Scene) -> News | None:
-    """Return the newest membership change, preferring a change about a node whose incident is still
-    open.
+    """Return the most recent membership change. Changes about a node with an ongoing incident take
+    priority.
 
     An isolated node suspects all other nodes, so its view is ignored. In a network split, a change
     can spread only within the side where it started.
@@ -209,7 +209,9 @@ def _branches(news: News) -> list[_Branch]:
 def _paint_branch(
     frame: Frame, scene: Scene, box: Box, branch: _Branch, label: str, start: int
 ) -> None:
-    """Draw one node. If the box is two rows high, the row above continues the lines of the tree."""
+    """Draw one node of the gossip tree. If the box is two rows high, the upper row contains only
+    the tree's connecting lines.
+    """
     delay = measured_time(scene, branch.belief.since - start)
     frame.right(box.x + _TIME_WIDTH, box.y, "" if delay.startswith("<") else f"+{delay}", "muted")
     x = box.x + _TIME_WIDTH + 1
@@ -238,7 +240,7 @@ def _source(branch: _Branch) -> tuple[str, ...]:
 
 
 class SpreadComparison(Struct, frozen=True):
-    """The observed and the predicted spread of one change."""
+    """How fast a membership change actually spread by gossip, together with the predicted speed."""
 
     observed_us: tuple[int, ...]
     """The time at which each node learned the change, counted from the first node."""
@@ -252,7 +254,9 @@ class SpreadComparison(Struct, frozen=True):
 
     @property
     def half_us(self) -> int:
-        """The time at which half of the nodes knew the change, or -1 if fewer do."""
+        """The time by which half of the nodes had learned of the change, or -1 if fewer than half
+        have learned of it.
+        """
         half = (self.spread.nodes + 1) // 2 - 1
         return self.observed_us[half] if half < len(self.observed_us) else -1
 
@@ -277,7 +281,9 @@ def spread_comparison(scene: Scene) -> SpreadComparison | None:
 
 
 def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the number of nodes that knew the change over time, above the prediction."""
+    """Draw a chart of how many nodes knew of the latest membership change over time. The predicted
+    curve is drawn below the observed curve.
+    """
     comparison = spread_comparison(scene)
     if comparison is None or box.height < SPREAD_HEIGHT:
         return
@@ -308,8 +314,8 @@ def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _curve(times: tuple[int, ...], span: int, columns: int, known_until: int) -> Series:
-    """Return, for each chart column, how many nodes knew of the change by the end of that column's
-    time range.
+    """Return a chart series that shows how a membership change spread. Each value is the number of
+    nodes that knew of the change by the end of one column's time range.
     """
     return [
         float(bisect_right(times, min(span * (column + 1) // columns, known_until)))

@@ -142,8 +142,8 @@ def _steps(
 
 
 def _fit_across(steps: list[_Step], width: int) -> list[_Step]:
-    """Fit the key lookup steps into one row, omitting fallback nodes if necessary. Return an empty
-    list if they still don't fit.
+    """Fit the steps that lead from a key to its replicas into one row. Fallback nodes are omitted
+    if necessary. Return an empty list if the steps still don't fit.
     """
     last = steps[-1]
     for count in range(len(last.chips), 0, -1):
@@ -255,8 +255,8 @@ def _note_on_slots(
     """Describe the state of a partition that consists of hash slots. Return the sentence in several
     lengths, and its colour role.
 
-    The table lists only the master of most of each partition's slots, so it is inexact where two
-    slot ranges meet.
+    The partition table records one master per partition, the one that owns most of its slots. The
+    description is therefore inexact where two slot ranges meet.
     """
     if not location.replicas:
         return ["Some of these slots have no master."], "bad"

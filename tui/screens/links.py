@@ -48,7 +48,9 @@ _SCREEN_OF: Final = {code: screen for screen, codes in _CODES.items() for code i
 
 
 def finding_target(finding: Finding, view: ClusterView) -> Jump:
-    """Return the screen that explains a finding, with the finding's first node selected."""
+    """Return a link to the screen that explains a detected problem. The link selects the first node
+    that the problem involves.
+    """
     node = next((name for name in finding.nodes if name in view.nodes), None)
     named = next((screen for screen in SCREENS if screen == finding.link), None)
     return _target(named or _SCREEN_OF.get(finding.code), node, view)
@@ -63,7 +65,9 @@ def _target(screen: ScreenName | None, node: NodeId | None, view: ClusterView) -
 def line_links(
     line: StatusLine, width: int, view: ClusterView, screen: ScreenName | None = None
 ) -> list[LinkedPart]:
-    """Return the links in `line.within(width)`. A line without findings leads to `screen`."""
+    """Return the clickable parts of a status line that is shortened to `width`. If the line reports
+    no problems, its links lead to `screen`.
+    """
     text, spans = line.within(width), line.spans_within(width)
     if not spans:
         return text_links(text, view, screen)
@@ -75,7 +79,9 @@ def line_links(
 
 
 def text_links(text: str, view: ClusterView, screen: ScreenName | None) -> list[LinkedPart]:
-    """Return the links in a text whose figures lead to `screen`, with its first node selected."""
+    """Return the clickable parts of a text. Numbers link to `screen` and select the first node that
+    the text mentions.
+    """
     node = next((NodeId(word) for word in NAME.findall(text) if word in view.nodes), None)
     return _links(text, 0, view, _target(screen, node, view))
 

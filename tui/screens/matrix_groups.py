@@ -30,7 +30,9 @@ _TEXT_ROWS: Final = 4
 
 
 class NodeGroups(Struct, frozen=True):
-    """The nodes of each column and the observers of each row."""
+    """The grouping of nodes in the membership matrix of a large cluster. Each column is a group of
+    observed nodes, and each row is a group of observers.
+    """
 
     columns: tuple[tuple[NodeId, ...], ...]
     rows: tuple[tuple[NodeId, ...], ...]
@@ -52,7 +54,9 @@ def _grouped(names: list[NodeId], groups_max: int) -> tuple[tuple[NodeId, ...], 
 
 
 def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, judged: Agreement) -> None:
-    """Draw the matrix inside a panel."""
+    """Draw the membership matrix of a large cluster, in which several nodes share each row and
+    column.
+    """
     columns = box.width - _LABEL_WIDTH - _LAG_WIDTH
     if not judged.observers or columns < 1 or box.height <= _TEXT_ROWS:
         if box.height and scene.view.nodes:
@@ -125,8 +129,8 @@ def _paint_cells(
 def _worst_state(
     scene: Scene, observers: tuple[NodeId, ...], members: tuple[NodeId, ...]
 ) -> MemberState | None:
-    """Return the worst state that any of the observers reports for any of the members, or None if
-    an observer doesn't know a member.
+    """Return the worst membership state that any node in `observers` reports for any node in
+    `members`. Return None if an observer doesn't know one of the members.
     """
     states: set[MemberState] = set()
     for observer in observers:

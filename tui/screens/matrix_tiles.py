@@ -56,7 +56,9 @@ class _Grid(NamedTuple):
 
 
 def node_labels(scene: Scene, width: int) -> dict[str, str]:
-    """Return a label of at most `width` characters for each node, keeping the part that differs."""
+    """Return a label of at most `width` characters for each node. A long name is shortened to the
+    part that distinguishes it from the other names.
+    """
     names = list(scene.view.nodes)
     hostless = {name.partition("@")[0] for name in names}
     if len(hostless) == len(names):
@@ -132,7 +134,9 @@ def _status(scene: Scene, judged: Agreement) -> tuple[list[str], str]:
 
 
 def _legend(scene: Scene, judged: Agreement, *, tiled: bool) -> list[StyledText]:
-    """Return the entries for the three states, and for the other symbols that are in use."""
+    """Return the legend of the membership matrix. The legend always explains alive, suspect and
+    dead. Other symbols are explained only if they appear.
+    """
     glyphs, nodes = SETS[scene.glyphs], scene.view.nodes
     entries = [
         (glyphs.alive, "alive", "alive"),
@@ -249,7 +253,9 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
 
 
 def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, judged: Agreement) -> None:
-    """Draw under each column how many nodes consider that member alive, if the numbers fit."""
+    """Draw the totals row of the membership matrix. Each total is the number of nodes that consider
+    the column's node alive. The row is omitted if the numbers don't fit.
+    """
     y = grid.top + 1 + len(scene.view.nodes) * grid.step_y
     digits = len(str(len(judged.observers)))
     if digits >= grid.step_x or len(scene.view.nodes) < 2:

@@ -87,8 +87,8 @@ def _status(members: Members) -> tuple[tuple[str, ...], str]:
 
 
 def _legend(scene: Scene, width: int) -> list[StyledText]:
-    """Return legend entries that show whether the guarantees about client writes hold, with
-    violated guarantees first.
+    """Return the legend of the Membership panel, which shows whether each guarantee about client
+    writes holds. Violated guarantees come first.
     """
     engine = engine_info(scene.view)
     if engine is not None:
@@ -122,8 +122,8 @@ def _agreement(members: Members, name: NodeId) -> str:
 
 
 def _note(members: Members, name: NodeId) -> tuple[str, str]:
-    """Return the note that replaces a node's history chart in a narrow row, and the note's colour
-    role.
+    """Return a short note about a node, and the note's colour role. The note is shown when the row
+    is too narrow for the node's history chart.
     """
     node = members.scene.view.nodes[name]
     if text := _agreement(members, name):

@@ -68,7 +68,9 @@ def wrapped(fields: list[Field], width: int) -> list[Field]:
 
 
 def data_summary(scene: Scene, node: NodeView) -> list[Field]:
-    """Return the most important values of `data_fields`, for a screen without the Data panel."""
+    """Return a short summary of the data that a node stores. The summary is shown when the screen
+    has no room for the Data panel.
+    """
     rooms, _ = rooms_of(scene.view, node.name)
     fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
     return [*fields, Field("rooms", f"{rooms:,}")] if rooms else fields
@@ -174,8 +176,8 @@ def detector_fields(scene: Scene) -> list[Field]:
 
 
 def _suspicion_range(config: MembershipConfig, evidence: SuspicionEvidence, nodes: int) -> str:
-    """Format the range of the suspicion timeout, which is shortest if all other nodes confirm the
-    suspicion and longest if none does.
+    """Format the shortest and the longest possible suspicion timeout. The shortest applies if all
+    other nodes confirm the suspicion, and the longest if no node does.
     """
     others = max(0, nodes - 2)
     shortest, longest = (

@@ -12,7 +12,9 @@ from tui.view.format import counted, joined
 
 
 def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw a row per node with the master that it follows or, without masters, the peers that it sees."""
+    """Draw one row per node that shows which master the node follows. In a cluster without masters,
+    the row shows the peers that the node sees.
+    """
     state, led = ring_state(scene), has_masters(scene)
     title = "Roles" if led else "Links"
     inner = paint_panel(frame, box, title, subtitle="as each node reports them")

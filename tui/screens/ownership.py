@@ -193,7 +193,9 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
 
 
 def _paint_count(frame: Frame, x: int, y: int, row: _Row, total: int) -> None:
-    """Write a node's number of replicas, in a form that fits for every row."""
+    """Draw the number of replicas that a node stores. The wording depends only on the available
+    width, so all rows match.
+    """
     text, room, down = f"{len(row.owned):>3}", frame.width - x - 1, row.condition == "down"
     if room >= len("000 replicas, 100.0% of all"):
         text += " replicas, " + ("unreachable" if down else f"{len(row.owned) / total:.1%} of all")
@@ -226,8 +228,8 @@ def _draw_table(
 
 
 def _paint_scale(frame: Frame, grid: _Grid, marked: int | None) -> None:
-    """Label the highlighted column with its number. Then label the first, last and quarter
-    positions where there is room.
+    """Draw partition numbers along the Ownership table. The highlighted column is labelled first.
+    The first, last and quarter positions are labelled where there is room.
     """
     size = grid.slots // grid.partitions or 1
     quarters = [0, grid.partitions - 1, *(grid.partitions * n // 4 for n in (2, 1, 3))]

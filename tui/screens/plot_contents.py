@@ -40,7 +40,9 @@ class _Window(NamedTuple):
         return self.shown * (SPAN_US // self.slots)
 
     def trimmed(self, curves: Sequence[Curve]) -> _Window:
-        """During the first minute, leave out the slots before the first value of these curves."""
+        """Return the chart's time range without the empty slots before the curves' first value. The
+        range is trimmed only during the first minute.
+        """
         known = [
             self.slots - i for c in curves for i, value in enumerate(c.values) if value is not None
         ]

@@ -71,11 +71,14 @@ def axis_of(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
 
 
 def bounds(config: Config | None, nodes: int, fault: str) -> dict[StageName, int]:
-    """Return the longest time in microseconds that the configuration allows for each stage.
+    """Return the longest time, in microseconds, that the configuration allows for each recovery
+    stage.
 
-    Silent lasts until the next probe and its two timeouts have passed. Suspect lasts for the suspicion
-    timeout, which is shorter after a kill because connections are refused. Rejoin needs a reconnection
-    and a round of gossip. Anti-entropy needs the next exchange and its timeout.
+    - The Silent stage lasts until the next probe and its two timeouts have passed.
+    - The Suspect stage lasts for the suspicion timeout. That timeout is shorter after a kill,
+      because connections are refused.
+    - The Rejoin stage needs a reconnection and a round of gossip.
+    - The Anti-entropy stage needs the next exchange and its timeout.
     """
     if config is None:
         return {}
@@ -101,10 +104,11 @@ def incident_cause(incident: Incident) -> tuple[str, int, str]:
 
 
 def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
-    """Explain that the Dead stage can't finish during a network split because some nodes can still
-    reach the affected node.
+    """Return a note that explains why not all nodes declare a node dead during a network split: the
+    nodes on its own side can still reach it.
 
-    The result is empty while a node on another side has not yet marked the affected node as dead.
+    The note applies only to the Dead stage. The result is empty until all nodes on the other sides
+    have marked the node as dead.
     """
     subject = incident.subject
     if stage.name != "dead":
@@ -137,8 +141,8 @@ def whole_parts(text: str, room: int) -> str:
 
 
 def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:
-    """Return a note on a stage's result or on what the stage is waiting for, in several lengths,
-    and its colour role.
+    """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
+    several lengths, and its colour role.
     """
     if separated := cut_off_with(scene, incident, incident.stage(stage.name)):
         return [separated], "muted"
@@ -229,8 +233,8 @@ def _fitting(stages: list[IncidentStage], rows: int) -> list[int]:
 
 
 def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
-    """Return the impact metrics that fit below the stages. A metric that stayed at zero never takes
-    a stage's row.
+    """Choose the metrics to show below the recovery stages in the chart. If rows are scarce,
+    metrics that stayed at zero are dropped.
     """
     if stages + len(costs) > rows:
         costs = [cost for cost in costs if cost.role or any(cost.series)]
@@ -240,7 +244,7 @@ def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
 def paint_chart(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> int:
-    """Draw the chart inside a panel, and return the number of stages that have no row."""
+    """Draw the chart of an incident's recovery stages. Return the number of stages that didn't fit."""
     if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
         return len(stages)
     earlier = (
@@ -382,7 +386,9 @@ def _earlier_text(earlier: StageDurations) -> str:
 def _link_to_messages(
     frame: Frame, row: Box, columns: _Columns, stage: IncidentStage, incident: Incident
 ) -> None:
-    """Link a stage's name to the messages at its start, and its duration to those at its end."""
+    """Make a recovery stage's row clickable. The name links to the messages at the start of the
+    stage. The duration links to the messages at the end of the stage.
+    """
     if not stage.began or stage.skipped:
         return
     frame.hit(*row, incident.subject)
@@ -404,7 +410,9 @@ class Cost(NamedTuple):
 
 
 def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> list[Cost]:
-    """Return the rows under the stages: degraded partitions, masters, stored hints and the write rate."""
+    """Return the metrics that show an incident's impact: degraded partitions, masters, stored hints
+    and the write rate. The chart draws them below the recovery stages.
+    """
     end = min(axis.began + axis.span_us, scene.now)
     samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
     if not samples:
@@ -446,11 +454,11 @@ def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> 
 def _split_costs(
     scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
 ) -> list[Cost]:
-    """Return additional chart rows for a network split in a cluster that elects a master and
-    replicates every key to all nodes.
+    """Return additional chart rows that show the impact of a network split.
 
-    The samples count only the side with the most replicas, so the side that is cut off needs its
-    own row.
+    These rows apply only to clusters that elect a master and replicate every key to all nodes. The
+    regular samples count only the side with the most replicas, so the side that is cut off needs
+    its own row.
     """
     elects = architecture_of(scene.view) in ("failover", "majority")
     if incident.fault != "partition" or not elects:

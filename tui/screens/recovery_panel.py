@@ -64,7 +64,9 @@ def paint_recovery_panel(frame: Frame, scene: Scene, box: Box) -> None:
 def paint_incident_panel(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, *, tab: ScreenName | None
 ) -> None:
-    """Draw the panel for a given incident. Each row beyond the fifth shows another forecast."""
+    """Draw the Recovery panel for a given incident. If the panel is more than five rows high, each
+    extra row shows one more expected event.
+    """
     stages, due = stages_of(scene, incident), forecasts(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
@@ -96,7 +98,9 @@ def paint_forecasts(
     stages: list[IncidentStage],
     due: list[Due],
 ) -> None:
-    """Draw one forecast per row, or the next step if there are none."""
+    """Draw the expected events, one per row. If no event is expected, draw a suggested next step
+    instead.
+    """
     for row, each in enumerate(_countdowns_first(due)[: box.height]):
         _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, first=not row)
     if not due:
@@ -160,7 +164,9 @@ class _Cell(NamedTuple):
 def _strip_layout(
     titles: tuple[str, ...], states: tuple[StageState, ...], current: int, width: int
 ) -> tuple[_Cell, ...]:
-    """Choose the stages that fit under their full names, and share the spare columns among them."""
+    """Lay out the recovery stages side by side in one row. Only the stages whose full names fit are
+    included, and they share the spare columns.
+    """
     last = len(titles) - 1
 
     padding = [2 * (state != "later") for state in states]
@@ -218,7 +224,9 @@ def _paint_strip(
     stages: list[IncidentStage],
     due: list[Due],
 ) -> None:
-    """Draw the stages in the box's first row, and their figures in the second row if it has one."""
+    """Draw the recovery stages side by side in the box's first row. If the box has a second row,
+    draw each stage's caption there.
+    """
     if not box.height:
         return
     titles, states = tuple(stage_titles(scene, stages)), tuple(map(stage_state, stages))
@@ -308,8 +316,8 @@ def _paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bo
 def _paint_next_step(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
-    """Draw the next step when there are no forecasts: advice, what the cluster is waiting for, or a
-    keyboard shortcut to press.
+    """Draw a line that tells the user what comes next. The line gives advice, says what the cluster
+    is waiting for, or suggests a keyboard shortcut. It is used when there are no forecasts.
     """
     if advice := required_action_text(scene.view, scene.now):
         frame.text(box.x, box.y, fit(advice, box.width), "warn")

@@ -59,8 +59,8 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dict[NodeId, int]:
-    """Return how many replicas each node will own after the dead nodes are removed from the ring,
-    if a removal is pending.
+    """Predict how many replicas each node will own after the dead nodes are removed from the ring.
+    The prediction is made only while a removal is pending.
     """
     staying = tuple(name for name in ring.members if state.states[name].word != "dead")
     profile = next((node.profile for node in scene.view.nodes.values() if node.profile), "")
@@ -153,7 +153,9 @@ def _forecast(ring: RingTable, after: dict[NodeId, int]) -> list[Note]:
 
 
 def _activity(scene: Scene) -> list[Note]:
-    """Return the problems that an external system reports, the transfers and the hints."""
+    """Return notes on current replication activity. The notes cover partition transfers, stored
+    hints, and any problems that an external system reports.
+    """
     view = scene.view
     notes: list[Note] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
     running = [node for node in view.nodes.values() if node.process != "gone"]

@@ -74,7 +74,9 @@ def _ring_state(scene: Scene) -> RingState:
 
 
 def master_word(scene: Scene) -> str:
-    """Return "leader" for an external system that elects one node for all keys, otherwise "master"."""
+    """Return the word that the dashboard uses for a master node. The word is "leader" for an
+    external system that elects one node for all keys, and "master" otherwise.
+    """
     external = engine_info(scene.view) is not None
     return "leader" if external and not ring_state(scene).has_ring else "master"
 
@@ -87,14 +89,18 @@ def has_masters(scene: Scene) -> bool:
 
 
 def key_location(scene: Scene) -> Location | None:
-    """Return the location of the followed key, or None without a key or a table."""
+    """Return the partition and the replicas of the key that the user follows. Return None if there
+    is no such key or no partition table.
+    """
     table = ring_state(scene).table
     key = followed_key(scene) if table is not None else ""
     return locate_key(table, key) if table is not None and key else None
 
 
 def marked_location(scene: Scene) -> Location | None:
-    """Return the partition that is selected on the Ring tab, otherwise that of the followed key."""
+    """Return the location of the partition to highlight. This is the partition selected on the Ring
+    tab. If none is selected, it is the partition of the key that the user follows.
+    """
     table, partition = ring_state(scene).table, scene.partition
     if table is None or partition is None:
         return key_location(scene)
@@ -107,8 +113,8 @@ def marked_partition(scene: Scene) -> int | None:
 
 
 def stand_ins(state: RingState, location: Location) -> dict[NodeId, NodeId]:
-    """Map each fallback node that accepts a partition's writes to the unavailable replica that it
-    replaces.
+    """Return the fallback nodes that accept a partition's writes while replicas are down. The
+    result maps each fallback node to the replica that it replaces.
     """
     down = [name for name in location.replicas if state.conditions[name] == "down"]
     if not down or state.table is None or state.table.led or not state.has_ring:

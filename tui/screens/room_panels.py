@@ -195,7 +195,9 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the moves in progress, their downtime, recoveries from failures, and recent room events."""
+    """Draw the Moves panel, which shows rooms that are moving between nodes and their downtime. The
+    panel also lists recoveries from failures and recent room events.
+    """
     inner = paint_panel(frame, box, "Moves", subtitle="and recoveries")
     recoveries = [
         recovery for recovery in scene.view.rooms.recoveries

@@ -98,7 +98,9 @@ def _lane(scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[No
 
 
 def drawn_rows(diagram: SequenceDiagram, lanes: Sequence[Lane]) -> list[int]:
-    """Return the indexes of the rows whose ends both have a lifeline."""
+    """Return the indexes of the sequence diagram's rows that can be drawn. A row can be drawn only
+    if both its sender and its receiver are shown.
+    """
     names = {lane.name for lane in lanes}
     return [i for i, row in enumerate(diagram.rows) if row.source in names and row.target in names]
 
@@ -152,7 +154,7 @@ def paint_diagram(
 
 
 def highlight(frame: Frame, box: Box) -> None:
-    """Give the selection's background to the cells that have no background."""
+    """Highlight a box as selected. Cells that already have a background colour keep it."""
     for inks in frame.inks[max(0, box.y) : box.bottom]:
         for x in range(max(0, box.x), min(box.right, frame.width)):
             if not (ink := ink_at(inks[x])).bg:

@@ -22,7 +22,9 @@ class SourceLabel(NamedTuple):
 
 
 def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
-    """Return the labels for a screen of this width. A long address or filter is shortened."""
+    """Return the labels that describe the data source and the active filter. A long address or
+    filter is shortened to suit the screen's width.
+    """
     first, *others = scene.source.split(",")
     more = f" +{len(others)}" if others else ""
     room = max(8, width // 3 - len(more))

@@ -128,8 +128,10 @@ _DECLARED: Final = Memo[dict[NodeId, int]](8)
 
 
 def shown_incident(scene: Scene) -> Incident | None:
-    """Return the incident to display: the selected node's open incident, then the latest open
-    incident, then the latest of all.
+    """Return the incident to display.
+
+    The first choice is the selected node's ongoing incident. The second is the latest ongoing
+    incident, and the third is the latest finished one.
 
     A network split causes one incident per node. Once all have ended, the incident that ended last
     represents the split.
@@ -156,7 +158,9 @@ def with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
 
 
 def recent_incident(scene: Scene) -> Incident | None:
-    """Return the shown incident if it is open or has just ended."""
+    """Return the incident to display, but only if it is ongoing or ended recently. Otherwise,
+    return None.
+    """
     incident = shown_incident(scene)
     if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
         return None
@@ -164,7 +168,9 @@ def recent_incident(scene: Scene) -> Incident | None:
 
 
 def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
-    """Return the stages of the incident record that this kind of cluster can report."""
+    """Return the names of the recovery stages to show for an incident. Stages that this kind of
+    cluster can't report are left out.
+    """
     engine, nodes = engine_info(scene.view), scene.view.nodes.values()
     has_masters = engine is not None and any(node.rule.leads for node in nodes)
     names = incident.rows if incident is not None else MASTERED_STAGES if has_masters else STAGES
@@ -180,7 +186,9 @@ def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
 
 
 def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
-    """Return the stages to draw, in order. Without an incident, none of them has begun."""
+    """Return the recovery stages to draw, in order. If there is no incident, all stages are
+    returned as not started.
+    """
     names = rows_of(scene, incident)
     if incident is None:
         stages = [IncidentStage(name) for name in names]
@@ -201,11 +209,11 @@ def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
 
 
 def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
-    """Return the Dead stage, ending when the last node on the other side of a split declared the
-    affected node dead.
+    """Return an incident's Dead stage with its end time corrected for a network split.
 
-    The incident record also waits for the nodes on the affected node's own side, which never
-    declare it dead.
+    The corrected stage ends when the last node on the other side declared the affected node dead.
+    The recorded stage also waits for the nodes on the affected node's own side, which never declare
+    it dead.
     """
     view = scene.view
     if not stage.began:
@@ -242,19 +250,21 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
 
 
 def is_untimed(stage: IncidentStage) -> bool:
-    """Return whether the Dead stage finished during a network split but its end time is no longer
-    known.
+    """Return whether a recovery stage has finished but its end time is unknown.
 
-    In recordings from earlier releases, only the size-limited event log has that time once the
-    affected node is removed.
+    This happens only to the Dead stage of a network split, in recordings from earlier releases.
+    After the affected node is removed, only the event log has that time, and the log drops old
+    entries.
     """
     return stage.name == "dead" and 0 < stage.began == stage.ended and not stage.witness
 
 
 def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
-    """Return the time from a failure until the next master's term began.
+    """Return the failover stage of an incident, which lasts from the failure until the next
+    master's term begins.
 
-    A split needs a failover if it cuts off the master, or if the nodes that it cuts off elect their own.
+    A network split needs a failover if it cuts off the master, or if the nodes that are cut off
+    elect their own master.
     """
     if incident is None:
         return IncidentStage("promoted")
@@ -277,7 +287,9 @@ def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
 
 
 def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
-    """Return the name of each stage in the terms of the system that is shown."""
+    """Return the display name of each recovery stage. A Redis cluster gets the names that Redis
+    uses.
+    """
     names = [stage.name for stage in stages]
     is_redis = engine_info(scene.view) is not None and {"suspected", "promoted"} <= {*names}
     own_titles = REDIS_TITLES if is_redis else {}
@@ -301,8 +313,8 @@ def stage_mark(scene: Scene, stage: IncidentStage) -> str:
 
 
 def current_stage(stages: list[IncidentStage]) -> int:
-    """Return the index of the most recently started running stage, or of the next stage if none is
-    running.
+    """Return the index of the current recovery stage. If several stages are running, this is the
+    one that started last. If no stage is running, this is the next stage.
     """
     running = [index for index, stage in enumerate(stages) if stage.open]
     if running:
@@ -324,7 +336,9 @@ def stage_duration(scene: Scene, stage: IncidentStage) -> str:
 
 
 def stage_amount(stage: IncidentStage) -> tuple[str, str]:
-    """Return a stage's count and its verb, such as ("97 hints", "stored"), or two empty strings."""
+    """Return what a recovery stage processed, as an amount and a verb, such as ("97 hints",
+    "stored"). Return two empty strings if the stage has no count.
+    """
     if not stage.count or stage.name not in _COUNTED_NOUNS:
         return "", ""
     noun, verb = _COUNTED_NOUNS[stage.name]
@@ -332,10 +346,11 @@ def stage_amount(stage: IncidentStage) -> tuple[str, str]:
 
 
 def wait_text(stage: IncidentStage, incident: Incident, most: int = 4) -> str:
-    """Return the words that follow "waiting for" in the description of a stage, or an empty string
-    if the stage isn't waiting.
+    """Describe what a recovery stage is waiting for, such as "a node to suspect n3". Return an
+    empty string if the stage isn't waiting.
 
-    If there are more than `most` nodes, the text gives their number instead of their names.
+    The text follows the words "waiting for". If there are more than `most` nodes, the text gives
+    their number instead of their names.
     """
     node, nodes = incident.subject, joined(stage.wait_nodes, most)
     state = "dead" if stage.name == "dead" else "alive"
@@ -382,7 +397,9 @@ _REMEDIES: Final[dict[str, tuple[Action, str, str]]] = {
 
 
 def remedy(scene: Scene, incident: Incident) -> Remedy | None:
-    """Return the action that the incident waits for, if the viewer can take it now."""
+    """Return the action that the user must take to end an incident, such as restarting a node.
+    Return None if no action is needed or the user can't take it now.
+    """
     rejoin, node = incident.stage("back"), incident.subject
     if rejoin.began or rejoin.skipped or rejoin.wait_code not in OPERATOR_WAITS:
         return None

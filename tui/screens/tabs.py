@@ -40,7 +40,9 @@ def tabs_width(tabs: tuple[Tab, ...]) -> int:
 
 @lru_cache(maxsize=64)
 def choose_tabs(screen: ScreenName, width: int, room: int) -> tuple[Tab, ...]:
-    """Return the most complete row of tabs that fits in `room` columns of a terminal this wide."""
+    """Return the most complete row of tabs that fits in `room` columns. `width` is the width of the
+    whole terminal.
+    """
     named = tuple(
         Tab(TAB_DIGITS[name], SCREEN_TITLES[name], name, name == screen) for name in _TABS
     )
@@ -68,7 +70,7 @@ def _shared(screen: ScreenName, hidden: tuple[ScreenName, ...]) -> Tab:
 
 
 def paint_tabs(frame: Frame, tabs: tuple[Tab, ...]) -> None:
-    """Fill the first row with the bar, and draw the tabs on it."""
+    """Draw the tab bar in the first row of the frame."""
     paste_row(frame, _row(tabs, frame.width), 0)
 
 

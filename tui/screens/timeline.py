@@ -31,14 +31,16 @@ _LABEL_MAX: Final = 32
 
 
 def mark_weight(kind: str) -> int:
-    """Return the importance of a kind of mark."""
+    """Return the priority of a kind of timeline marker, or -1 for an unknown kind."""
     return _IMPORTANCE.index(kind) if kind in _IMPORTANCE else -1
 
 
 def paint_last_minutes(
     frame: Frame, scene: Scene, y: int, labels: Sequence[SourceLabel] = ()
 ) -> None:
-    """Draw the marks of the last two minutes, for a scene that cannot be rewound."""
+    """Draw a timeline with the events of the last two minutes. This timeline is used when the
+    display can't be rewound.
+    """
     marks = tuple(RecordedMark(mark.at, mark.label, mark.kind) for mark in scene.view.marks)
     line = TimelineStatus(scene.now - LAST_US, scene.now, scene.live, following=True, marks=marks)
     paint_time_line(frame, scene, line, y, labels)

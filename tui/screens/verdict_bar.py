@@ -22,8 +22,8 @@ _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
 
 
 def _look(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
-    """Return the symbol, the badge's colour role and the status bar's colour role for a cluster
-    state.
+    """Return how the status bar shows a cluster state such as HEALTHY. The result is a symbol, the
+    colour role of the badge and the colour role of the bar.
     """
     match state:
         case "HEALTHY":

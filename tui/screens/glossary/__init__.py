@@ -54,7 +54,7 @@ EXPLANATIONS: Final[tuple[Explanation, ...]] = tuple(
 
 
 class FoundWord(NamedTuple):
-    """A word of a line that can be explained."""
+    """A glossary term that was found in a line of text, with its position and its definition."""
 
     start: int
     end: int
@@ -103,7 +103,9 @@ def explained_words(line: str, screen: ScreenName) -> list[FoundWord]:
 
 
 def current_value(word: str, scene: Scene) -> str:
-    """Return the sentence with the live figures for a general term, or an empty string if there is none."""
+    """Return a sentence that gives the cluster's current values for a general glossary term. Return
+    an empty string if the term has no such values.
+    """
     entry = next((each for each in general.ENTRIES if word in each.words), None)
     if entry is None or (entry.figure is not None and not reports(scene.view, entry.figure)):
         return ""

@@ -21,7 +21,7 @@ def _nothing(_scene: Scene) -> str:
 
 
 class Explanation(Struct, frozen=True):
-    """The meaning of one or more labels."""
+    """A glossary entry that defines one or more labels of the dashboard."""
 
     words: tuple[str, ...]
     """The labels as screens write them. The longest match wins. A label with leading spaces matches only at
@@ -47,7 +47,9 @@ def explain(found: Explanation, scene: Scene) -> str:
 
 
 def meaning(found: Explanation, scene: Scene) -> str:
-    """Return the definition that applies to this cluster."""
+    """Return the definition of a glossary entry. The wording depends on the kind of cluster that is
+    being shown.
+    """
     engine = engine_info(scene.view)
     if engine is None:
         return found.means

@@ -165,7 +165,9 @@ def masters_now(scene: Scene) -> str:
 
 
 def _latest(value: Callable[[Sample], int], what: str) -> Words:
-    """Return a function that reports the highest recent value and its node."""
+    """Return a function that describes the highest recent value of a metric and names the node that
+    reported the value.
+    """
 
     def said(scene: Scene) -> str:
         found = {
