@@ -85,7 +85,9 @@ class FaultQueue:
 
     @property
     def busy(self) -> bool:
-        """Whether a fault is being injected. Its notice stays visible until then."""
+        """Whether a fault is being injected. The progress notice stays visible until the injection
+        finishes.
+        """
         return bool(self._tasks)
 
     @property
@@ -94,7 +96,9 @@ class FaultQueue:
         return self._unconfirmed is not None
 
     def handle_confirmation(self, key: str) -> bool:
-        """Handle a key press, and return whether it answered a confirmation. Only `y` confirms."""
+        """Treat a key press as the answer to a pending confirmation. `y` confirms the fault, and
+        any other key cancels it. Return False if no confirmation was pending.
+        """
         unconfirmed, self._unconfirmed = self._unconfirmed, None
         if unconfirmed is None:
             return False
@@ -105,7 +109,9 @@ class FaultQueue:
         return True
 
     def _ready_injector(self) -> FaultInjector | None:
-        """Return the injector if it can inject a fault now. Otherwise, show the reason."""
+        """Return the fault injector. If faults can't be injected now, show the user the reason and
+        return None.
+        """
         if self.injector is None:
             self._show_notice(self.refusal)
         elif self._shows_past():
@@ -176,7 +182,9 @@ class FaultQueue:
                 self._show_notice(str(error))
 
     async def inject_for_viewer(self, act: Callable[[FaultInjector], Awaitable[str]]) -> str:
-        """Inject a fault for a browser viewer, in the same queue as local faults. Raises LabError."""
+        """Inject a fault that a user requested from the browser. The request shares a queue with
+        faults from the terminal. Raises LabError if it fails.
+        """
         if self.injector is None:
             raise LabError(self.refusal)
         if self._needs_confirmation:
@@ -203,7 +211,9 @@ class FaultQueue:
 
 
 def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
-    """Return the progress notice for a fault. `pause` and `isolate` may be reverting a fault."""
+    """Return the notice to show while a fault is being injected. Repeating `pause` or `isolate`
+    reverts that fault, so the wording depends on the node's state.
+    """
     notice = _IN_PROGRESS.get(fault.order or fault.kind, fault.doing)
     node = view.nodes.get(nodes[0]) if nodes else None
     if fault.takes == "node and time":
@@ -269,7 +279,9 @@ class LinkFaults:
                 raise LabError(PROCESS_NOT_CONTROLLED.format(nodes[0] if nodes else "a new node"))
 
     async def isolate(self, name: NodeId) -> str:
-        """Cut all links of a node, or heal them if this dashboard has cut them."""
+        """Cut all network links of a node. If this dashboard has already isolated the node, restore
+        the links instead.
+        """
         description = f"the links of {name}"
         for cut in self._cuts:
             if cut[0] == description:

@@ -97,8 +97,8 @@ def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
 
 
 def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
-    """Return the actions that a screen's footer can offer, in display order, each with its
-    priority. A narrow footer keeps the lowest numbers.
+    """Return the shortcuts that a screen's footer can show, in display order. Each shortcut maps to
+    a priority. If the footer is too narrow, the shortcuts with the highest numbers are dropped.
     """
     time: dict[Action, int] = {"previous_mark": 3, "slower": 5, "step_back": 6}
     if screen == "flow":

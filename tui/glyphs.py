@@ -178,7 +178,7 @@ SETS: Final[dict[GlyphSet, Glyphs]] = {
 
 
 def mark_shape(glyphs: Glyphs, kind: str) -> tuple[str, str]:
-    """Return the glyph and the colour role of a timeline mark of this kind."""
+    """Return the symbol and the theme colour that represent this kind of event on the timeline."""
     match kind:
         case "fault" | "dead":
             return glyphs.dead, "dead"

@@ -96,8 +96,8 @@ class KeyInspector:
         return self._adjacent_key(self.seen.key, step)
 
     def handle_key(self, key: str, character: str | None) -> bool:
-        """Handle a key press in the search prompt. Return False if the user cancelled the prompt
-        while no stored key is displayed.
+        """Handle a key press in the search prompt. Return False if the user cancelled the search
+        and the tab has no stored key to show.
         """
         before = self.seen.typing or ""
         if key in ("up", "down"):
@@ -155,8 +155,9 @@ class KeyInspector:
             self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
 
     def _open_tab(self, scene: Scene) -> None:
-        """Initialize the Keys tab when it opens. Choose a key to display if the user hasn't chosen
-        one, and fill the key list only once, so that its entries don't shift during selection.
+        """Initialize the Keys tab when it opens. If the user hasn't chosen a key, display a default
+        key. The list of keys is filled only once, so that its entries don't shift while the user is
+        choosing.
         """
         if not self._followed:
             key = self._default_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")

@@ -48,8 +48,8 @@ def insert_text(line: TypedLine, text: str) -> TypedLine:
 
 
 def apply_edit_key(line: TypedLine, key: str) -> TypedLine | None:
-    """Return the line after an editing key, given by its Textual name, or None if the line is
-    cancelled.
+    """Apply an editing key, such as Backspace, and return the updated line. `key` is Textual's name
+    for the key. Return None if the key cancels the input.
     """
     text, at = line.text, line.cursor
     match key:
@@ -82,7 +82,9 @@ def _emptied(line: TypedLine) -> TypedLine | None:
 
 
 def browse_history(line: TypedLine, history: list[str], step: int) -> TypedLine:
-    """Return the line after Up (1) or Down (-1). Moving past the newest entry restores the draft."""
+    """Replace the line with an older (`step` is 1) or newer (`step` is -1) history entry, and
+    return the result. Moving past the newest entry restores the text that the user was typing.
+    """
     back = min(max(line.back + step, 0), len(history))
     if back == line.back:
         return line

@@ -22,7 +22,9 @@ class SlowReplay:
         self._failure = 0
 
     def start(self, playback: TimelineView, live_view: ClusterView, now: int) -> str:
-        """Play from just before the last failure, and return a notice."""
+        """Start a slow-motion replay from just before the last node failure. Return a message for
+        the user.
+        """
         timeline = playback.timeline
         failure = self._find_failure(playback, live_view, now)
         if failure is None:

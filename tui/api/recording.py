@@ -47,7 +47,7 @@ class Recording:
 
     @property
     def duration(self) -> float:
-        """The time from the start to the last fact, in seconds."""
+        """The length of the recording in seconds, up to its last event."""
         return (self._file.end_us - self._file.begin_us) / 1e6
 
     @property

@@ -45,11 +45,12 @@ def _locked(method: Callable[P, T]) -> Callable[P, T]:
 
 
 class Simulation:
-    """Nodes n1, n2 and so on, with a simulated network, simulated disks and a virtual clock.
+    """A simulated cluster with a simulated network, simulated disks and a virtual clock. Its nodes
+    are named n1, n2 and so on.
 
-    The nodes run the same code as real nodes, in the caller's thread. Time passes only inside `run`,
-    `wait_until_ready` and client requests. The same arguments and calls always give the same results.
-    Calls from several threads run one at a time, in an order that can differ between runs.
+    The nodes run the same code as real nodes, in the caller's thread. Time passes only inside
+    `run`, `wait_until_ready` and client requests. The same arguments and calls always give the same
+    results. Calls from several threads run one at a time, in an order that can differ between runs.
     """
 
     DEFAULT_CONFIG: ClassVar[Config] = DEMO
@@ -117,7 +118,9 @@ class Simulation:
     def client(
         self, *nodes: str, timeout: float = TIMEOUT_S, retry_for: float = RETRY_FOR_S
     ) -> Client:
-        """Return a client of the given nodes (default: all). It supports keys and rooms, not topics."""
+        """Return a client that connects to the given nodes (default: all). The client supports
+        key-value and room requests, but not publish/subscribe topics.
+        """
         addresses = [f"{self._host(node).name}:1" for node in nodes or self.nodes]
         transport = SimulatedTransport(self._world, self._run_until, timeout)
         return Client(addresses, timeout=timeout, retry_for=retry_for, transport=transport)

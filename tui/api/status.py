@@ -23,9 +23,7 @@ class Status:
 
     @property
     def healthy(self) -> bool:
-        """Whether the cluster is healthy, meaning that no finding is an alarm and the `status`
-        command would exit with 0.
-        """
+        """Whether the cluster is healthy. This is true if the `status` command would exit with 0."""
         return self._report.fine
 
     @property
@@ -42,7 +40,7 @@ class Status:
 
     @property
     def incidents(self) -> tuple[Incident, ...]:
-        """The node failures that the view contains, with their stages."""
+        """The known node failures, each with the stages of its recovery."""
         return tuple(self._report.incidents)
 
     def to_json(self) -> str:

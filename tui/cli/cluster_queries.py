@@ -113,8 +113,9 @@ def _fetch_snapshots(
 
 
 def _probe_failure(ask: Ask, address: str) -> str:
-    """Send a health check to an HTTP address, and return the type of failure, such as a refused
-    connection. Return an empty string if the node responds, or if this machine has no route to the
+    """Send a health check to a node, and return how the check failed, such as a refused connection.
+
+    The result is empty if the node responds. It is also empty if this machine has no route to the
     node.
     """
     try:
@@ -193,8 +194,8 @@ def fetch_peer_addresses(ask: Ask, address: str) -> list[Address]:
 
 
 def unknown_peers(ask: Ask, address: str, peers: Sequence[str]) -> str:
-    """Return an error message if the node at `address` doesn't know all of `peers`, or else an
-    empty string.
+    """Check that the node at `address` knows every name in `peers`. Return an error message, or an
+    empty string if all names are known.
 
     A fault for a misspelled name would silently have no effect. `/fault` itself accepts any name,
     because the launcher sets faults on a new node before that node has discovered its peers.
@@ -250,8 +251,8 @@ def _fetch_concurrently(
 
 
 def _fetch_history(ask: Ask, address: str) -> list[Fact] | None:
-    """Fetch a node's failure history, followed by a current snapshot, which covers any events that
-    the history has discarded.
+    """Fetch a node's failure history, and append a snapshot of the node's current state. The
+    snapshot makes up for old events that the history has discarded.
     """
     try:
         facts = read_facts(ask(address, "GET", "/record", b"", MESSAGE_PACK)[2])

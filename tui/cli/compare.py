@@ -211,7 +211,9 @@ class _ComparisonOutput:
 
 
 def _lasting_us(args: argparse.Namespace) -> int:
-    """Return the `--for` duration in microseconds, or 0 to use each schedule's default."""
+    """Return the value of `--for` in microseconds. Without the option, return 0, which selects each
+    fault schedule's default duration.
+    """
     from cluster.experiments.compare_schedules import plan
 
     lasting_us = int((args.lasting or 0) * 1_000_000)

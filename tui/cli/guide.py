@@ -191,7 +191,9 @@ def show_page(text: str, prog: str, name: str = "") -> None:
 
 
 def as_called(text: str, prog: str, name: str = "") -> str:
-    """Adapt the page `name` to a terminal: replace links with `help` commands, and ./demo.sh with `prog`."""
+    """Adapt the text of a manual page for display in a terminal. Links become `help` commands, and
+    `./demo.sh` becomes `prog`. `name` is the name of the page.
+    """
 
     def replace_link(link: re.Match[str]) -> str:
         is_image, label, target = link.groups()
@@ -238,7 +240,9 @@ def completion(args: argparse.Namespace) -> int:
 
 
 def _with_whole_words(script: str) -> str:
-    """Wrap shtab's bash function, so that a colon in an address does not split the word."""
+    """Patch the bash completion script that shtab generates, so that HOST:PORT is completed as one
+    word. By default, bash splits words at a colon.
+    """
     registration = "complete -o bashdefault -F "  # verbatim
     functions, registered, name = script.rstrip().rpartition(registration)
     function, _, command = name.partition(" ")

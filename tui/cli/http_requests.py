@@ -168,7 +168,8 @@ def _no_response_error(at: str, error: TransportError, *, unknown: bool) -> NoAn
 def send_command(
     at: str, method: str, path: str, what: object = None, *, proof: str = "done"
 ) -> Any:
-    """Send a command to a node, and return the field of the JSON response that `proof` names.
+    """Send a command to a node, and return one field of the JSON response. `proof` is the name of
+    that field.
 
     A missing field raises `NotANodeError`, because an unrelated server might also respond with
     status 200.
@@ -212,10 +213,11 @@ def _is_node(body: bytes) -> bool:
 
 @contextmanager
 def wait_notice(address: str) -> Generator[Callable[[], None]]:
-    """Print a notice on standard error if the enclosed block takes more than a second.
+    """Print a notice on standard error if the enclosed block waits more than a second for the
+    cluster.
 
-    Nested uses print only one notice. Call the yielded function once the cluster has responded, to
-    change the notice to say that a possible problem is being rechecked.
+    Nested uses print only one notice. Call the yielded function once the cluster has responded. The
+    notice then says that a possible problem is being rechecked.
     """
     from threading import Timer
 

@@ -172,8 +172,8 @@ def _status(args: argparse.Namespace) -> int:
 
 
 def _wait(args: argparse.Namespace) -> int:
-    """Poll until the cluster is healthy twice in a row, because a stopped node is detected only
-    after a delay.
+    """Wait until two consecutive polls find the cluster healthy. One poll isn't enough, because the
+    cluster detects a stopped node only after a delay.
     """
     from time import monotonic, strftime
 

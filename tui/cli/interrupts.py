@@ -29,8 +29,8 @@ INTERRUPT_RETRY_S: Final = 0.01
 
 
 def raise_on_interrupt() -> None:
-    """Make Ctrl-C raise `KeyboardInterrupt`, deferring it briefly where the exception would be
-    unsafe or lost.
+    """Make Ctrl-C raise `KeyboardInterrupt`. If Ctrl-C arrives in code where the exception would be
+    unsafe or lost, the exception is raised slightly later.
     """
     if _MANAGES_SIGINT:
         signal.signal(signal.SIGALRM, _send_sigint)

@@ -48,27 +48,31 @@ def page_name(relative_path: str) -> str:
 
 
 def page_files() -> dict[str, Path]:
-    """Return the file of each page by its full name, with the top-level pages first."""
+    """Return a mapping from each manual page's full name to its file. Top-level pages come first."""
     docs = INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
     paths = sorted(docs.rglob("*.md"), key=lambda path: (path.parent, path.name))
     return {page_name(path.relative_to(docs).as_posix()): path for path in paths}
 
 
 def pages() -> dict[str, Path]:
-    """Return the file of each page by its full name and by its aliases."""
+    """Return a mapping from manual page names, including aliases, to their files."""
     files = page_files()
     return {alias: files[name] for alias, name in ALIASES.items() if name in files} | files
 
 
 def unique_stems() -> dict[str, str]:
-    """Map the last part of each page name to the full name, unless several pages share that part."""
+    """Return a mapping from short names of manual pages to their full names. A short name is the
+    part after the last slash. Short names that several pages share are omitted.
+    """
     stems = {name: posixpath.basename(name) for name in page_files()}
     counts = Counter(stems.values())
     return {stem: name for name, stem in stems.items() if counts[stem] == 1}
 
 
 def linked_page(source: str, target: str) -> str | None:
-    """Return the name of the page that a link in the page `source` leads to, or None for another file."""
+    """Resolve a Markdown link to the name of a manual page. `source` is the page that contains the
+    link. Return None if `target` is not a manual page.
+    """
     files = page_files()
     is_folder_index = source != INDEX and source in files and files[source].stem == "README"
     folder = source if is_folder_index else posixpath.dirname(source)

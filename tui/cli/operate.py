@@ -141,8 +141,8 @@ def partition(args: argparse.Namespace) -> int:
 def _inject(
     args: argparse.Namespace, do: Callable[[LinkFaults, ClusterView], Awaitable[str]]
 ) -> int:
-    """Fetch the cluster view and run a fault action on its nodes. A rejected action exits with
-    status 2.
+    """Fetch the cluster's current state, and call `do` to inject or remove a network fault. If the
+    request is rejected, the command exits with status 2.
     """
     from cluster.lab.lab_facts import LabError
     from tui import actions
@@ -254,7 +254,9 @@ def transfers(args: argparse.Namespace) -> int:
 
 
 def plan(args: argparse.Namespace) -> int:
-    """Print the planned data movement. Return 1 if more partitions would be under-replicated."""
+    """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
+    would leave more partitions under-replicated.
+    """
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
     from tui.cli.partitions_text import plan_document, plan_for, plan_text

@@ -45,7 +45,9 @@ PLAIN_HELP: Final = "Print events as plain text instead of opening the dashboard
 
 
 def add_address(word: Parser, *, json: bool = False, engines: bool = False) -> None:
-    """Add the ADDRESS argument, and optionally `--json`. With `engines`, it can be an external system."""
+    """Add the ADDRESS argument to a command's parser. If `json` is true, also add `--json`. If
+    `engines` is true, the address may refer to an external system, such as Redis.
+    """
     word.add_argument(
         "address", type=address, metavar="ADDRESS", help=WHERE if engines else ADDRESS_HELP
     )
@@ -54,8 +56,8 @@ def add_address(word: Parser, *, json: bool = False, engines: bool = False) -> N
 
 
 def add_engine_files(word: Parser) -> None:
-    """Add the credential file options of external systems. Each file name is appended to the
-    address as a query parameter.
+    """Add the options that specify credential files for external systems, such as Redis. Each file
+    name is appended to the cluster address as a query parameter.
     """
     files: dict[str, dict[str, SecretFileOption]] = {}
     for scheme, engine in ENGINES.items():
@@ -157,8 +159,8 @@ def log_of(args: argparse.Namespace) -> LogFile | None:
 
 
 def say_and(log: LogFile | None, *, ends: bool = False) -> Callable[[str], None]:
-    """Return a function that prints a line and logs it. Unless `ends` is true, a closed output pipe
-    stops the command.
+    """Return a function that prints a line and also writes it to `log`. By default, a closed output
+    pipe stops the command. If `ends` is true, a closed pipe is ignored.
     """
 
     def both(line: str) -> None:
@@ -193,8 +195,8 @@ def page_of(
     simulated: bool = False,
     recording: str = "",
 ) -> DashboardPage | None:
-    """Create the web page for `--serve`, or return None. If `acts` is true, viewers with a token
-    can inject faults.
+    """Create the browser version of the dashboard, or return None if `--serve` wasn't given. If
+    `acts` is true, viewers with a token can inject faults.
     """
     if args.serve is None and args.host is not None:
         raise CommandError("--host requires --serve PORT", EXIT_USAGE)

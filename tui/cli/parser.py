@@ -44,7 +44,9 @@ class Parser(OptionParser):
     """The arguments that are being parsed."""
 
     def _misspelt_option(self) -> str:
-        """Return an error for the first option that resembles a known one, or an empty string."""
+        """Look for a misspelled option in the arguments. Return an error message for the first one,
+        or an empty string if there is none.
+        """
         known = self._option_string_actions
         for argument in self._arguments:
             option = argument.partition("=")[0]
@@ -85,10 +87,10 @@ class Parser(OptionParser):
 
 
 def _marked(words: list[str]) -> list[str]:
-    """Prefix the arguments after `--` with a marker, because argparse drops the `--` between its
-    two passes.
+    """Add a marker to each argument after `--`, so that it isn't mistaken for an option.
 
-    The workaround `-- --` is treated as a single `--`.
+    The marker is needed because argparse parses in two passes and drops the `--` after the first. A
+    doubled `-- --`, which users type as a workaround, counts as a single `--`.
     """
     if "--" not in words:
         return words

@@ -27,8 +27,8 @@ SLACK: Final = RingConfig().load_slack
 def plan_for(
     view: ClusterView, now: int, joins: tuple[NodeId, ...], drains: tuple[NodeId, ...]
 ) -> RingPlan:
-    """Calculate the data movement for the given joins and drains. Raises `PlanError` if that isn't
-    possible.
+    """Calculate how data would move if the nodes in `joins` joined and the nodes in `drains` gave
+    up their partitions. Raises `PlanError` if no plan is possible.
     """
     current_ring = common_ring(view.nodes, now)
     if current_ring is None:
@@ -103,8 +103,8 @@ def _verb(names: tuple[NodeId, ...], verb: str) -> str:
 
 
 def farewell_for(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict[str, Any]:
-    """Return the JSON document that describes the effect of forgetting nodes. Raises `PlanError` if
-    they can't be forgotten.
+    """Return a JSON document that describes what would happen if the given nodes were removed
+    permanently. Raises `PlanError` if they can't be removed.
     """
     membership = agreement(view, now)
     if kinds := {node.architecture for node in view.nodes.values()} - {"masterless"}:
@@ -144,7 +144,7 @@ def farewell_for(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict
 
 
 def farewell_text(found: dict[str, Any]) -> list[str]:
-    """Describe which data moves and which is at risk when nodes are forgotten."""
+    """Describe which data would move, and which might be lost, if nodes were removed permanently."""
     names = joined(found["nodes"], len(found["nodes"]))
     lost, behind = len(found["without_owner"]), len(found["maybe_behind"])
     gone, members = found["of_ring"]

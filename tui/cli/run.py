@@ -109,8 +109,8 @@ def _add_architecture(parser: Parser) -> None:
 
 
 def demo(args: argparse.Namespace) -> int:
-    """Run the demo in the dashboard. Print lines of text instead if `--plain` is given, or if there
-    is neither a terminal nor `--serve`.
+    """Run the demo in the dashboard. With `--plain`, print lines of text instead. Text is also the
+    fallback if there is no terminal and `--serve` wasn't given.
     """
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions

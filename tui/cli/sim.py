@@ -258,7 +258,9 @@ def jobs(text: str) -> int:
 
 
 def numbers(text: str) -> tuple[int, ...]:
-    """Parse a comma-separated list of episode numbers, or `none`."""
+    """Parse a comma-separated list of numbers that select a simulation's fault episodes. `none`
+    gives an empty tuple.
+    """
     if text == "none":
         return ()
     if re.fullmatch(r"\d{1,6}(,\d{1,6})*", text) is None:

@@ -62,7 +62,9 @@ def _save(file: Path, text: str) -> None:
 
 
 def write_histories(folder: str, played: Trial) -> list[str]:
-    """Write one history file for each elle-cli model, and return the lines that describe the files."""
+    """Export a simulation's operations for the elle-cli consistency checker, with one file per
+    model. Return lines of text that describe the files.
+    """
     directory = Path(folder)
     directory.mkdir(parents=True, exist_ok=True)
     lines: list[str] = []
@@ -201,8 +203,8 @@ def trial(
 
 
 def _check_episode_numbers(options: WorldOptions) -> None:
-    """Reject episode numbers that don't exist, because a run without those faults would pass
-    without testing them.
+    """Raise an error if the user selected a fault episode that doesn't exist. Otherwise, the
+    simulation would pass without injecting the intended faults.
     """
     if options.only is None:
         return

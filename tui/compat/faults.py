@@ -53,7 +53,7 @@ class SimHands:
     heal, add, undo = heal, add, undo
 
     async def stop(self) -> None:
-        """Leave the source running, because its owner stops it."""
+        """Do nothing. The code that created the simulated source is responsible for stopping it."""
 
 
 def queue_cut(self: FaultQueue, a: NodeId, b: NodeId) -> None:

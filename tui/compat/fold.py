@@ -54,8 +54,10 @@ def of_witness(fact: Fact, payload: Any, book: Any, unreadable: int, audited: in
 
 
 def spoken(fact: Fact, old: Any, book: Any, audit: tuple[int, int]) -> Any:
-    """Return the event log entry for a fact, given the previous membership state, the incidents and
-    the previous audit result.
+    """Return the line that the event log shows for a fact, or None if the fact isn't logged.
+
+    `old` is the previous membership state, `book` holds the incidents, and `audit` is the previous
+    audit result.
     """
     payload, kind = fact.payload, KINDS[type(fact.payload)]
     if kind.line is None or kind.gathered:

@@ -76,7 +76,9 @@ def kept_names(scene: Scene, names: Iterable[str]) -> list[str]:
 
 
 def edit_prompt(text: str, key: str, character: str | None) -> tuple[str | None, bool]:
-    """Return the text after a key press (None if it was cancelled), and whether it is complete."""
+    """Apply a key press to the text of a prompt. Return the new text and whether the user submitted
+    it. The text is None if the user cancelled the prompt.
+    """
     if key in ("enter", "ctrl+j"):
         return text, True
     typed = character if character and character.isprintable() else ""

@@ -47,8 +47,8 @@ class ViewerOptions(Struct, frozen=True):
 
 
 def url_host(host: str) -> str:
-    """Return the host to put in a URL. A wildcard address becomes this machine's outward-facing
-    address.
+    """Return the host to put in a URL. A wildcard address, such as 0.0.0.0, is replaced with this
+    machine's network address.
     """
     if host not in ("0.0.0.0", "::", "[::]", ""):
         return f"[{host}]" if ":" in host and not host.startswith("[") else host

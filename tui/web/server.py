@@ -114,8 +114,8 @@ class ViewerProcess(AppService):
 
 
 class DashboardSite(Site):
-    """The web server for the dashboard. A viewer's slot is released only after its process has
-    exited.
+    """The web server for the dashboard. A viewer counts towards the connection limit until its
+    process has exited.
     """
 
     folder = "tui.web"
