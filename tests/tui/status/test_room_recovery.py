@@ -47,5 +47,5 @@ def test_outdated_gossip_does_not_end_the_recovery_of_a_killed_node() -> None:
         (RoomsRecovery(N4, 1, KILLED, "killed", 3), RoomsRecovery(N4, 2, KILLED, "paused", 3))
     )
     for epoch in (1, 2):
-        recoveries.rose(N4, epoch, KILLED + MS)
-    assert [recovery.ended for recovery in recoveries.done()] == [0, KILLED + MS]
+        recoveries.on_node_alive(N4, epoch, KILLED + MS)
+    assert [recovery.ended for recovery in recoveries.build()] == [0, KILLED + MS]
