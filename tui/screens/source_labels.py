@@ -19,6 +19,7 @@ class SourceLabel(NamedTuple):
     text: str
     role: str
     is_filter: bool = False
+    is_sample: bool = False
 
 
 def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
@@ -35,7 +36,7 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
         labels.append(SourceLabel(architecture, "crown"))
     if scene.view.sample is not None:
         watched = f"{scene.view.sample.nodes:,} nodes, {len(scene.view.sample.watched)} watched"
-        labels.append(SourceLabel(watched, "muted"))
+        labels.append(SourceLabel(watched, "muted", is_sample=True))
     if scene.filter:
         wanted = fit(scene.filter, max(8, width // 6))
         labels.append(SourceLabel(f" /{wanted} ", "frozen", is_filter=True))
@@ -66,7 +67,7 @@ def labels_width(labels: Sequence[SourceLabel]) -> int:
 
 def paint_labels(frame: Frame, x: int, y: int, labels: Sequence[SourceLabel], bg: str = "") -> int:
     """Draw the labels, and return the column after the last gap."""
-    for text, role, is_filter in labels:
+    for text, role, is_filter, _ in labels:
         if is_filter:
             frame.hit(x, y, len(text), 1, Button("filter"))
         x = frame.text(x, y, text, role, bg="frozen.bg" if is_filter else bg) + GAP
