@@ -105,6 +105,10 @@ class Finding(Struct, frozen=True, array_like=True):
     """Text of the finding in the verdict. If empty, the verdict shows `impact` and `detail`."""
     first_step: str = ""
     """The first action in `next_step`, if it has several. Longer than `short_step`."""
+    rings: tuple[str, ...] = ()
+    """The names of the affected rings, such as keyspaces or databases, starting with the worst."""
+    out_of_service: tuple[NodeId, ...] = ()
+    """Running nodes whose replicas serve no requests, such as nodes in maintenance mode."""
 
     @property
     def severity(self) -> Severity:

@@ -75,6 +75,8 @@ class RingLayout(Struct, frozen=True, array_like=True, cache_hash=True):
     hash_function: str = ""
     """A key of `tui.view.key_hashes.KEY_HASHES`, or an empty string if keys can't be looked up."""
     terms: RingTerms = RingTerms()
+    hex_digits: int = 0
+    """Number of hexadecimal digits with which the system writes a position, or 0 for decimal."""
 
 
 class PeerTraffic(Struct, frozen=True, array_like=True, gc=False):

@@ -198,6 +198,17 @@ def range_bounds(layout: RingLayout, index: int) -> tuple[int, int]:
     return layout.lowest if after == layout.highest else after + 1, layout.ends[index]
 
 
+def format_position(layout: RingLayout, position: int) -> str:
+    """Format a position on a ring in the system's own notation."""
+    return f"{position:0{layout.hex_digits}x}" if layout.hex_digits else str(position)
+
+
+def format_range(layout: RingLayout, index: int) -> str:
+    """Format the first and the last position of a range, such as "40000000-5fffffff" or "-9 to 5"."""
+    first, last = (format_position(layout, bound) for bound in range_bounds(layout, index))
+    return f"{first}-{last}" if layout.hex_digits else f"{first} to {last}"
+
+
 # --- groups ----------------------------------------------------------------------------------------
 
 
