@@ -35,8 +35,9 @@ class _Index(Struct, frozen=True):
     """The index of one packed chunk of the trace, or of the newest facts that are not packed yet."""
 
     facts: tuple[Fact, ...]
-    by_id: dict[FactId, Fact]
-    effects: dict[FactId, list[Fact]]
+    by_id: dict[tuple[NodeId, int, int], Fact]
+    effects: dict[FactId, tuple[Fact, ...]]
+    """Both tables use plain tuples, which the garbage collector examines only once."""
     arrivals: dict[MessageId, Fact]
     sendings: dict[MessageId, Fact]
     ends: dict[MessageId, Fact]
@@ -61,10 +62,11 @@ _TAIL_INDEXES: Final = Memo[_Index](2)
 def _index(facts: tuple[Fact, ...]) -> _Index:
     times = [fact.at for fact in facts]
     index = _Index(facts, {}, {}, {}, {}, {}, {}, [], {}, min(times), max(times))
+    by_id, effects = index.by_id, index.effects
     for fact in facts:
-        index.by_id[fact.id] = fact
+        by_id[fact.node, fact.epoch, fact.seq] = fact
         for cause in fact.causes:
-            index.effects.setdefault(cause, []).append(fact)
+            effects[cause] = (*effects[cause], fact) if cause in effects else (fact,)
         payload = fact.payload
         # Most facts are messages. Class patterns with attributes are much slower than this.
         if isinstance(payload, MessageSent):
