@@ -150,7 +150,7 @@ class LabLinks:
         rest = [name for name in self._nodes.names() if name not in side]
         if not side or not rest:
             raise LabError("A partition needs nodes on both sides.", kind="one-sided-partition")
-        message = f"{' '.join(side)} and {' '.join(rest)} were partitioned from each other."
+        message = f"The network was split: {' '.join(side)} cannot reach {' '.join(rest)}."
         return await self._cut(LinkCut("partition", frozenset(side)), message)
 
     async def cut(self, a: NodeId, b: NodeId) -> str:

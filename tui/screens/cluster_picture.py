@@ -62,7 +62,7 @@ _ARCHITECTURES: Final = {
     "majority": "a master elected by majority",
 }
 _ORDINALS: Final = ("1st", "2nd", "3rd")
-_TAG_WIDTHS: Final = range(24, 5, -1)
+_TAG_WIDTHS: Final = range(24, 8, -1)
 """The columns to which a key is shortened. The narrowest box with a text has room for the last."""
 _MESH_NODES_MAX: Final = 8
 """With more peers than this, only the links of the selected node are drawn."""
@@ -436,8 +436,10 @@ def _tags(
 
 @lru_cache(maxsize=8)
 def _key_variants(key: str) -> tuple[str, ...]:
-    """Return a key and its shortened forms for a node's tag, longest first."""
-    return tuple(dict.fromkeys((key, *(shorten(key, width) for width in _TAG_WIDTHS))))
+    """Return a key and its shortened forms for a node's tag, longest first. The last form is the
+    word "key", because a few letters of a key would be unreadable.
+    """
+    return tuple(dict.fromkeys((key, *(shorten(key, width) for width in _TAG_WIDTHS), "key")))
 
 
 def node_boxes(

@@ -184,7 +184,11 @@ def _paint_roles(
 ) -> None:
     for name, role in diagram.roles.items():
         short = {"coordinator": "coord.", "entry point": "entry"}.get(role, role)
-        if name in columns and (label := first_fitting((role, short), gap - 1)):
+        if name not in columns:
+            continue
+        # A label that is pushed in from the edge of the area would touch its neighbour.
+        to_edge = min(columns[name] - area.x, area.right - columns[name])
+        if label := first_fitting((role, short), min(gap - 1, gap // 2 + to_edge - 1)):
             frame.text(_centered(area, columns[name], len(label)), area.y, label, "muted")
 
 

@@ -26,6 +26,7 @@ from cluster.facts import (
     WindowClosed,
 )
 from cluster.membership.members import MemberState, NodeId
+from tests.bench.screens.cluster_facts import simulate
 from tests.tui.every_fact import CLAIM, EVERY
 from tests.tui.story import (
     BACK,
@@ -345,3 +346,10 @@ def test_log_lines_about_nodes_have_this_wording() -> None:
     ]
     assert any("read back all" in line.text for line in view_at(END).events)
     assert {"n4 is suspect", "n4 is dead"} <= {d.text for d in view_at(END).disagreements}
+
+
+def test_restarted_node_is_not_called_cut_off() -> None:
+    before, after = simulate(5_000)
+    view = fold(ClusterView(), [*before, *after])
+    assert view.incidents[0].ended
+    assert not any(disagreement.cut_off for disagreement in view.disagreements)

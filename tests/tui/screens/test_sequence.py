@@ -29,7 +29,7 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.flow import paint
 from tui.screens.followed import followed_key, shown_arrows
-from tui.screens.sequence_diagram import choose_lanes
+from tui.screens.sequence_diagram import _paint_roles, choose_lanes
 from tui.screens.sequence_panel import paint_messages_panel
 from tui.status.agreement import live_observers, sides
 from tui.status.sequence import CLIENT, SequenceDiagram, sequence_of
@@ -294,3 +294,17 @@ def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> Non
     frame = text(paint(replace(refuted, look=StorySelection(kept=kept)), 120, 36))
     assert "SUSPICION OF n4" in frame
     assert f"Sequence put {KEY.decode()}" in frame
+
+
+@pytest.mark.parametrize("width", range(70, 101, 2))
+def test_role_at_the_edge_does_not_touch_its_neighbour(width: int) -> None:
+    scene = large_cluster()
+    roles = {NodeId("n4"): "entry point", NodeId("n5"): "coordinator"}
+    diagram = replace(diagram_of(scene), roles=roles)
+    frame, area = Frame(width, 1), Box(0, 0, width, 1)
+    gap = width // 6
+    _paint_roles(
+        frame, area, diagram, {NodeId("n4"): width - 3 - gap, NodeId("n5"): width - 3}, gap
+    )
+    assert set(frame.lines()[0].split()) <= {"entry", "point", "coordinator", "coord."}
+    assert "coord" in frame.lines()[0]
