@@ -351,5 +351,5 @@ def test_log_lines_about_nodes_have_this_wording() -> None:
 def test_restarted_node_is_not_called_cut_off() -> None:
     before, after = simulate(5_000)
     view = fold(ClusterView(), [*before, *after])
-    assert view.incidents[0].ended
+    assert view.incidents[0].stage("back").ended
     assert not any(disagreement.cut_off for disagreement in view.disagreements)
