@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import ssl
 
@@ -19,10 +20,42 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
     for file in (ca_file, default_ca_file, cert_file, key_file):
         if file:
             check_regular_file(file, PEM_FILE_BYTES_MAX)
-    context = ssl.create_default_context(cafile=ca_file or None)
+    try:
+        context = ssl.create_default_context(cafile=ca_file or None)
+    except ssl.SSLError as error:
+        raise _unusable(
+            error, "the file contains no CA certificate in PEM format", ca_file
+        ) from None
     # Python 3.13 and later set this flag. It rejects a CA without the key usage extension, which
     # `openssl req -x509` omits by default, and which curl, redis-cli and etcdctl don't require.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert_file:
-        context.load_cert_chain(cert_file, key_file or None)
+        _load_client_certificate(context, cert_file, key_file)
     return context
+
+
+def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: str) -> None:
+    def reject_encrypted_key() -> str:
+        reason = "the private key is encrypted, and there is no terminal to enter its pass phrase"
+        raise OSError(errno.EINVAL, reason, key_file or cert_file)
+
+    try:
+        # Without a callback, OpenSSL prompts for the pass phrase.
+        callback = None if os.isatty(0) else reject_encrypted_key
+        context.load_cert_chain(cert_file, key_file or None, callback)
+    except ssl.SSLError as error:
+        if error.reason == "KEY_VALUES_MISMATCH":
+            raise _unusable(error, "the key doesn't belong to the certificate", key_file) from None
+        try:
+            ssl.create_default_context(cafile=cert_file)
+        except ssl.SSLError:
+            raise _unusable(
+                error, "the file contains no certificate in PEM format", cert_file
+            ) from None
+        reason = "the file contains no usable private key in PEM format"
+        raise _unusable(error, reason, key_file or cert_file) from None
+
+
+def _unusable(error: ssl.SSLError, reason: str, file: str) -> ssl.SSLError:
+    """Return a copy of OpenSSL's error with a readable message and the name of the file."""
+    return ssl.SSLError(error.errno, reason, file)

@@ -10,6 +10,7 @@ from typing import Final
 
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
 from tui.cli.errors import EXIT_USAGE, CommandError
+from tui.cli.parser import closest
 from tui.engines.registry import ENGINES, examples
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
@@ -55,11 +56,7 @@ def _parse_address(text: str) -> str:
     if not separator and ERLANG.match(text):
         raise argparse.ArgumentTypeError(f"to connect to an Erlang node, use erlang://{text}")
     if not valid_host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
-        raise argparse.ArgumentTypeError(
-            # Omit everything before the last @, because it might contain a password.
-            f"invalid address {text.rpartition('@')[2]!r}. Use HOST:PORT for a node's HTTP "
-            f"API, or one of {', '.join(examples())}"
-        )
+        raise argparse.ArgumentTypeError(_describe_invalid_address(text, scheme * bool(separator)))
     if scheme == "https":
         from cluster.api.http_client import enable_tls
 
@@ -67,6 +64,19 @@ def _parse_address(text: str) -> str:
     if ":" in host and not host.startswith("["):
         host = f"[{host}]"
     return f"{host or '127.0.0.1'}:{port}"
+
+
+def _describe_invalid_address(text: str, scheme: str) -> str:
+    """Return the error message. It omits the text before the last @, which might be a password."""
+    forms = ", ".join(examples())
+    if re.fullmatch(r"[a-z]+", scheme) and (suggestion := closest(scheme, ENGINES)):
+        return f"invalid address: unknown scheme {scheme}://; {suggestion}"
+    if "@" in text:
+        return (
+            "invalid address: a user name is valid only after the scheme of an external system, as "
+            f"in couchdb://USER@HOST:PORT. Use HOST:PORT for a node's HTTP API, or one of {forms}"
+        )
+    return f"invalid address {text!r}. Use HOST:PORT for a node's HTTP API, or one of {forms}"
 
 
 def room_name(text: str) -> str:

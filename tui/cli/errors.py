@@ -65,6 +65,9 @@ class NotANodeError(CommandError):
     """Raised when the server at an address is not a masterless node."""
 
     def __init__(self, at: str) -> None:
-        advice = "Use a node's HTTP address, which `up` and `node` print at startup."
+        advice = (
+            "Use a node's HTTP address, which `up` and `node` print at startup. For another "
+            f"system, add its scheme, as in couchdb://{at} or etcd://{at}."
+        )
         message = f"the server at {at} is not a masterless node. {advice}"
         super().__init__(message, EXIT_UNREACHABLE, "no-node")

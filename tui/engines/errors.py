@@ -31,6 +31,8 @@ NO_SERVER_KINDS: Final[tuple[PollErrorKind, ...]] = (
 """The kinds of failure which suggest that no member runs at an address."""
 UNRESPONSIVE: Final = "accepts connections but does not respond"
 """Describes a node whose failure has the kind `timeout`. It follows the node's name or address."""
+_NAME_MISMATCHES: Final = (62, 64)
+"""OpenSSL's codes for a certificate that lacks the host name or the IP address."""
 
 
 class PollError(Exception):
@@ -97,11 +99,15 @@ def classify_connection_error(
     if isinstance(error, TimeoutError):
         if connected:
             return PollError("timeout", f"{address} {UNRESPONSIVE}")
-        return PollError("unreachable", f"{no_server} (connection timed out)")
+        # A server without TLS can leave the handshake unanswered.
+        hint = f"; if it doesn't use TLS, use {terms.scheme}://" if terms.tls else ""
+        return PollError("unreachable", f"{no_server} (connection timed out){hint}")
     if isinstance(error, ssl.SSLCertVerificationError):
         reason = getattr(error, "verify_message", "") or "verification failed"
         detail = f"the TLS certificate of {address} is not trusted ({reason})"
-        return PollError("tls", f"{detail}; specify its CA with ?cacert=FILE")
+        if getattr(error, "verify_code", 0) in _NAME_MISMATCHES:
+            return PollError("tls", f"{detail}; use a name that the certificate contains")
+        return PollError("tls", f"{detail}; specify the CA that signed it with ?cacert=FILE")
     if isinstance(error, ssl.SSLError):
         advice = f"use {terms.scheme}://, or specify ?cert=FILE&key=FILE"
         return PollError("tls", f"the TLS handshake with {address} failed; {advice}")

@@ -80,7 +80,9 @@ class HttpClient:
         status, body = await self.request(address, path)
         if status == 401:
             form = f"{self._terms.scheme}{'s' if self._terms.tls else ''}://USER@HOST:PORT"
-            detail = f"{address} requires a user; use {form} with --password-file FILE"
+            detail = (
+                f"{address} requires a user and a password; use {form} with --password-file FILE"
+            )
             raise PollError("auth", detail, retry=True)
         if status == 403:
             raise PollError("auth", f"the user lacks permission for {path} on {address}")

@@ -26,7 +26,6 @@ from cluster.facts import (
     WindowClosed,
 )
 from cluster.membership.members import MemberState, NodeId
-from tests.bench.screens.cluster_facts import simulate
 from tests.tui.every_fact import CLAIM, EVERY
 from tests.tui.story import (
     BACK,
@@ -43,6 +42,7 @@ from tests.tui.story import (
     story,
     view_at,
 )
+from tests.world import World
 from tui.fold.fold import fold
 from tui.status.event_log import belief_text
 from tui.view.model import EVENTS_MAX, LAB, MESSAGES_MAX, OBSERVER, SAMPLES_US, ClusterView
@@ -348,8 +348,15 @@ def test_log_lines_about_nodes_have_this_wording() -> None:
     assert {"n4 is suspect", "n4 is dead"} <= {d.text for d in view_at(END).disagreements}
 
 
-def test_restarted_node_is_not_called_cut_off() -> None:
-    before, after = simulate(5_000)
-    view = fold(ClusterView(), [*before, *after])
-    assert view.incidents[0].stage("back").ended
-    assert not any(disagreement.cut_off for disagreement in view.disagreements)
+def test_node_that_restarts_after_its_removal_is_not_called_cut_off() -> None:
+    world = World(5)
+    world.until(world.agreed, 20, "one view")
+    world.kill("n3")
+    world.run(12)
+    restarted_at = world.now
+    world.start("n3")
+    world.run(2)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    later = [each for each in view.disagreements if each.ended >= restarted_at]
+    assert later
+    assert not any(each.cut_off for each in later)
