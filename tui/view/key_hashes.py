@@ -20,6 +20,8 @@ class KeyHash(NamedTuple):
     """Display name of the function, such as "CRC-32"."""
     position: Callable[[bytes], int]
     """Returns the position of a key, given as the UTF-8 encoding of the text that the user typed."""
+    rejects: Callable[[bytes], str] = lambda _key: ""
+    """Returns a clause that says why the system rejects a key, or an empty string if it doesn't."""
 
 
 def partition_position(document_id: bytes) -> int:
@@ -28,9 +30,31 @@ def partition_position(document_id: bytes) -> int:
     return zlib.crc32(document_id if is_design else document_id.partition(b":")[0])
 
 
+def document_id_problem(document_id: bytes) -> str:
+    """Return the reason why CouchDB rejects a document id, or an empty string if it is valid."""
+    if not document_id:
+        return "a document id can't be empty"
+    prefix, _, name = document_id.partition(b"/")
+    if document_id.startswith(b"_") and not (prefix in (b"_design", b"_local") and name):
+        return "only _design/NAME and _local/NAME can start with an underscore"
+    return ""
+
+
+def partitioned_id_problem(document_id: bytes) -> str:
+    """Return the reason why a partitioned CouchDB database rejects a document id, or an empty string
+    if it is valid.
+    """
+    partition, _, name = document_id.partition(b":")
+    if document_id.startswith(b"_") or (partition and name):
+        return document_id_problem(document_id)
+    return "a document id in a partitioned database has the form PARTITION:ID"
+
+
 KEY_HASHES: Final[dict[str, KeyHash]] = {
-    "crc32": KeyHash("CRC-32", zlib.crc32),
-    "crc32-partition": KeyHash("CRC-32 of the partition", partition_position),
+    "crc32": KeyHash("CRC-32", zlib.crc32, document_id_problem),
+    "crc32-partition": KeyHash(
+        "CRC-32 of the partition", partition_position, partitioned_id_problem
+    ),
     "murmur3": KeyHash("Murmur3", cassandra_position),
     "phash2": KeyHash("erlang:phash2", libring_position),
 }

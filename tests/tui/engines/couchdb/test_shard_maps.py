@@ -8,6 +8,7 @@ from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard
 from tui.engines.couchdb.copies import COUNT_GRACE_US, CopyState, CopyTracker, Shard
 from tui.engines.couchdb.shard_maps import ShardMap, layout_of, parse_shard_map
 from tui.status.observed import place_key, range_bounds
+from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import below, owners_of
 
 
@@ -53,3 +54,21 @@ def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
     assert not tracker.measuring
     assert read(4, 400, 296) == [104]
     assert read(5, 296, 296) == []  # The documents were purged.
+
+
+def test_illegal_document_ids_are_rejected() -> None:
+    plain, partitioned = KEY_HASHES["crc32"].rejects, KEY_HASHES["crc32-partition"].rejects
+    ids = [
+        b"a:b",
+        b"_design/a",
+        b"_local/a",
+        b"a",
+        b"a:",
+        b":b",
+        b"",
+        b"_bad",
+        b"_a:b",
+        b"_design/",
+    ]
+    assert [id_ for id_ in ids if not plain(id_)] == ids[:6]
+    assert [id_ for id_ in ids if not partitioned(id_)] == ids[:3]
