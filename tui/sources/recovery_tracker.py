@@ -52,6 +52,8 @@ class _Failure:
     derived: dict[str, RecoveryStage] = field(default_factory=dict[str, RecoveryStage])
     reported: dict[str, RecoveryStage] = field(default_factory=dict[str, RecoveryStage])
     published: NodeRecovery | None = None
+    was_absent: bool = False
+    """Whether the node was down or unreadable in the previous poll."""
 
 
 class RecoveryTracker:
@@ -97,7 +99,8 @@ class RecoveryTracker:
             is_away = name in down or (bool(hints[name]) and not _is_trusted(poll, name))
             _update_hint_stages(failure, hints[name], unit, poll.at, is_away=is_away)
             own = [stage for stage in stages if stage.subject == name]
-            _update_reported_stages(failure, own[:STAGES_MAX], poll.at)
+            is_absent = name in down or name in poll.silent
+            _update_reported_stages(failure, own[:STAGES_MAX], poll.at, is_absent=is_absent)
             recovery = _summarize(failure)
             if recovery != failure.published and (recovery.stages or failure.published):
                 failure.published = recovery
@@ -216,17 +219,21 @@ def _update_hint_stages(
     stages |= {stage.label: stage for stage in (store, deliver) if stage is not None}
 
 
-def _update_reported_stages(failure: _Failure, reported: list[RecoveryStage], at: int) -> None:
+def _update_reported_stages(
+    failure: _Failure, reported: list[RecoveryStage], at: int, *, is_absent: bool
+) -> None:
     """Store the recovery stages that an adapter reports, and add their start and end times.
 
-    If the adapter no longer reports a stage that was running, the stage is marked as done.
+    If the adapter no longer reports a stage that was running, the stage is marked as done. If the node
+    has become absent at the same time, the stage was interrupted instead, and it is dropped.
     """
     old, current = failure.reported, {stage.label: stage for stage in reported}
+    is_interrupted, failure.was_absent = is_absent and not failure.was_absent, is_absent
     stages: dict[str, RecoveryStage] = {}
     for label, stage in (old | current).items():
         before = old.get(label, stage)
         if label not in current:
-            if stage.state == "running":
+            if stage.state == "running" and not is_interrupted:
                 stages[label] = replace(stage, state="done", done=stage.total, ended_at=at)
             elif stage.state == "done":
                 stages[label] = stage

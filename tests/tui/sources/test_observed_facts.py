@@ -21,8 +21,9 @@ from tests.tui.observed_cluster import (
     carts,
     even_layout,
 )
+from tui.engines.poll import Poll
 from tui.sources.observed_facts import NAMES_MAX, RINGS_MAX
-from tui.sources.recovery_tracker import RESTART_WAIT_US
+from tui.sources.recovery_tracker import RESTART_WAIT_US, RecoveryTracker
 from tui.status.observed import availability, place_key, process_list
 from tui.view.pack import pack, unpack
 from tui.view.ring_ranges import below, build_layout, differing_fraction, shares
@@ -174,3 +175,10 @@ def test_a_running_stage_ends_when_the_adapter_stops_reporting_it(cluster: Obser
     cluster.poll(2)
     (stage,) = cluster.view.observed.recoveries[0].stages
     assert (stage.state, stage.ended_at - stage.started_at) == ("done", 4 * STEP_US)
+
+
+def test_a_running_stage_is_not_done_if_its_node_stops_responding() -> None:
+    tracker, stage = RecoveryTracker(), RecoveryStage(D, "Copies catch up", "running", "", 2, 6)
+    tracker.update(Poll(1, 1, {}, recovery=(stage,)), frozenset(), None)
+    (recovery,) = tracker.update(Poll(2, 1, {}, {D: "timed out"}), frozenset(), None)
+    assert recovery.stages == ()
