@@ -14,17 +14,18 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
-from urllib.parse import unquote
 
 from msgspec.structs import replace
 
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import Address, MemberState, NodeId, natural_order
 from cluster.observed import PeerTraffic, SkippedCheck
+from cluster.runtime import clock
 from cluster.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.checks import check_unknown_addresses, check_versions
+from tui.engines.couchdb.advice import choose_step, with_one_step
 from tui.engines.couchdb.client import (
     ALLOWED,
     REQUEST_TIMEOUT_S,
@@ -36,9 +37,10 @@ from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import CopyTracker
 from tui.engines.couchdb.copy_reader import CopyReader
 from tui.engines.couchdb.health import RISKS, check_cluster
-from tui.engines.couchdb.recovery import RecoveryMonitor
+from tui.engines.couchdb.phrases import first_databases
+from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
 from tui.engines.couchdb.replies import NodeReply
-from tui.engines.couchdb.shard_maps import differing_databases, display_order
+from tui.engines.couchdb.shard_maps import display_order
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
 from tui.engines.http import HttpClient
@@ -51,14 +53,14 @@ FIRST_ROUND_WAIT_S: Final = 1.0
 """Seconds that a poll waits for the first comparison of copies."""
 ROUND_WAIT_S: Final = 0.05
 FORMER_MEMBERS_MAX: Final = 1_000
-_RECONNECT: Final = ("when the network works again", "CouchDB reconnects within about 40 seconds")
+STARTUP_US: Final = 5_000_000
+"""Time after the first poll during which a first reading that is still running isn't reported."""
+DATABASES_LISTED: Final = 10
+"""Maximum number of databases that the error about an unknown database lists."""
 
 
 class CouchAdapter(PollingAdapter[NodeReply]):
-    info = EngineInfo(
-        "CouchDB", 0, ("memory", "uptime"), suspects=False, mends=(_RECONNECT,),
-        message_unit="packets",
-    )  # fmt: skip
+    info = EngineInfo("CouchDB", 0, ("memory", "uptime"), suspects=False, message_unit="packets")
     schedule = Schedule(
         fast_s=0.5,
         slow_s=1.0,
@@ -73,13 +75,17 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         login = (options.user, options.password) if options.user and options.password else None
         self._http = HttpClient(TERMS, ALLOWED, options.tls, login, RESPONSE_BYTES_MAX)
         self._database = database
-        self._copies = CopyTracker()
-        self._copy_reader = CopyReader(self._http, self._copies)
-        self._recovery = RecoveryMonitor(self._copies)
+        self.copies = CopyTracker()
+        self._copy_reader = CopyReader(self._http, self.copies)
+        self._recovery = RecoveryMonitor(self.copies)
         self._state: ClusterState | None = None
         self._seen: dict[NodeId, None] = {}
         """The current and former members, in the order in which they were first listed."""
         self._differing: list[str] = []
+        self._catch_ups: list[CatchUp] = []
+        self._first_poll_at = 0
+        self._has_found_database = not database
+        self._unknown_database: PollError | None = None
 
     def connect(self, endpoint: Endpoint[NodeReply]) -> CouchNode:
         return CouchNode(endpoint, self._http)
@@ -106,9 +112,11 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         opinions = {
             name: PolledState(MemberState.LEFT) for name in self._seen if name not in current
         }
+        addresses = {e.id: e.address for e in self.poller.endpoints}
         for name in sorted(members, key=natural_order):
             opinions[name] = PolledState(
-                MemberState.ALIVE if name in connected else MemberState.DEAD
+                MemberState.ALIVE if name in connected else MemberState.DEAD,
+                addresses.get(name) or Address(name.partition("@")[2]),
             )
         return PolledNode(
             reply.name,
@@ -134,38 +142,61 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     ) -> Iterator[CandidateFinding]:
         if self._state is None:
             return
-        yield from check_cluster(self._state, self._differing, self._copies.lags)
+        yield from check_cluster(self._state, self._differing, self._catch_ups)
         yield from check_unknown_addresses(self.terms.server, self.poller.endpoints)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
-        if not self._copies.passes and (total := self._copies.total):
-            impact = f"Copies were compared for {self._copies.compared:,} of {total:,} shard ranges"
+        if not self.copies.passes and (total := self.copies.total):
+            impact = f"Copies were compared for {self.copies.compared:,} of {total:,} shard ranges"
             yield CandidateFinding(
                 Finding(OUT_OF_REACH, impact, alarm=False, subcode="copies-sampled")
             )
 
     async def report(self, responded: Sequence[Endpoint[NodeReply]], every_us: int) -> Poll:
         state = self._state = self._combine()
+        self._first_poll_at = self._first_poll_at or clock.now()
         is_starting = any(e.pending and not (e.reply or e.error) for e in self.poller.endpoints)
         if state is None:
             poll = await super().report(responded, every_us)
             return replace(poll, unsettled=is_starting, measures=is_starting)
         self._track_changes(state)
         is_loading = not all(reply.maps.complete for reply in state.replies.values())
-        if self._copies.rounds or not (is_starting or is_loading):
-            wait_s = ROUND_WAIT_S if self._copies.rounds else FIRST_ROUND_WAIT_S
+        self._unknown_database = None if is_loading else self._find_database(state)
+        if self._unknown_database is not None:
+            return Poll(clock.now(), every_us, {}, unsettled=is_starting)
+        if self.copies.rounds or not (is_starting or is_loading):
+            self._recovery.start_verifications(state, clock.now())
+            wait_s = ROUND_WAIT_S if self.copies.rounds else FIRST_ROUND_WAIT_S
             await self._copy_reader.advance(state, wait_s)
+        self._recovery.start_verifications(state, clock.now())  # The round can have found a lag.
+        self._catch_ups = self._recovery.measure(state, clock.now())
         poll = await super().report([e for e in responded if e in self.poller.endpoints], every_us)
-        measures = is_starting or is_loading or self._copies.measuring
+        measures = is_starting or is_loading or self.copies.measuring
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
+        step = choose_step(state, self._catch_ups)
         return replace(
             poll,
             silent={name: f"{name} was removed from the cluster" for name in former} | poll.silent,
-            troubles=_mark_risks(poll.troubles),
+            troubles=_mark_risks(with_one_step(_without_repeats(poll.troubles), step)),
             unsettled=poll.unsettled or measures,
             measures=measures,
-            recovery=tuple(self._recovery.update(state, poll.at)),
-            skipped_checks=tuple(self._skipped_checks(state)),
+            recovery=tuple(self._recovery.stages(state, self._catch_ups)),
+            skipped_checks=tuple(self._skipped_checks(state, poll.at)),
         )
+
+    @property
+    def failure(self) -> PollError | None:
+        return super().failure or self._unknown_database
+
+    def _find_database(self, state: ClusterState) -> PollError | None:
+        """Return an error if no poll has found the database that the address specifies."""
+        all_maps = (reply.maps.by_database for reply in state.replies.values())
+        self._has_found_database |= any(self._database in maps for maps in all_maps)
+        if self._has_found_database:
+            return None
+        names = first_databases(state.maps.by_database)
+        listed = ", ".join(names[:DATABASES_LISTED]) + ", ..." * (len(names) > DATABASES_LISTED)
+        choices = f"Choose from: {listed}" if names else "The cluster has no databases"
+        return PollError("other", f"no database is named {self._database}. {choices}")
 
     def _combine(self) -> ClusterState | None:
         """Combine the latest replies, and stop polling discovered nodes that were removed."""
@@ -186,12 +217,11 @@ class CouchAdapter(PollingAdapter[NodeReply]):
 
     def _track_changes(self, state: ClusterState) -> None:
         self._seen = dict.fromkeys([*self._seen, *sorted(state.members)][-FORMER_MEMBERS_MAX:])
-        complete = tuple(reply.maps for reply in state.replies.values() if reply.maps.complete)
-        differing = differing_databases(complete)
-        lasting = [name for name in self._differing if name in differing]
-        self._differing = lasting + sorted(differing.difference(lasting), key=display_order)
+        lasting = [name for name in self._differing if name in state.differing]
+        self._differing = lasting + sorted(state.differing.difference(lasting), key=display_order)
 
-    def _skipped_checks(self, state: ClusterState) -> Iterator[SkippedCheck]:
+    def _skipped_checks(self, state: ClusterState, at: int) -> Iterator[SkippedCheck]:
+        is_late = at - self._first_poll_at >= STARTUP_US
         unread: dict[str, list[NodeId]] = {}
         pending = {e.id for e in self.poller.endpoints if e.pending}
         known = {e.id for e in self.poller.endpoints if e.reply}
@@ -201,6 +231,8 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             if error is not None and (name in known or error.kind in ("auth", "tls", "not-ready")):
                 reason = error.detail
             elif error is None and name in pending:
+                if not is_late:
+                    continue
                 reason = "the first poll has not finished"
             else:
                 reason = "no known HTTP address responds; add the address to the list"
@@ -214,7 +246,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         failures = self._copy_reader.failures
         if failed := tuple(name for name in state.replies if name in failures):
             yield SkippedCheck("all shard copies", failures[failed[0]], failed)
-        if not self._copies.rounds and not loading and not unread:
+        if is_late and not self.copies.rounds and not loading and not unread:
             yield SkippedCheck("the shard copies", "they are still being read")
 
     async def close(self) -> None:
@@ -223,13 +255,21 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         await self._http.close()
 
 
-def _mark_risks(findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
+def _without_repeats(findings: Sequence[Finding]) -> list[Finding]:
+    """Drop the alarms that linger from an earlier poll, if a current alarm replaces them."""
+    first: dict[tuple[str, tuple[str, ...]], Finding] = {}
+    for finding in findings:
+        first.setdefault((finding.subcode, finding.rings[:1] or finding.nodes), finding)
+    return list(first.values())
+
+
+def _mark_risks(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Set `clients_served` on the first finding if there are alarms and all of them have a subcode
     in `RISKS`.
     """
     alarms = [finding for finding in findings if finding.alarm]
     if not alarms or any(finding.subcode not in RISKS for finding in alarms):
-        return findings
+        return tuple(findings)
     return replace(findings[0], clients_served=True), *findings[1:]
 
 
@@ -245,12 +285,8 @@ def _extras(reply: NodeReply) -> Iterator[tuple[str, str]]:
 
 def open_engine(scheme: str, rest: str, _hear: object) -> CouchAdapter:
     """Create an adapter for [USER@]HOST:PORT,...[?OPTION=...]. Raises ValueError or EngineError."""
-    hosts, _, query = rest.partition("?")
-    entries = query.split("&")
-    databases = [entry.partition("=")[2] for entry in entries if entry.startswith("database=")]
-    others = "&".join(entry for entry in entries if not entry.startswith("database="))
     tls = scheme == "couchdbs"
-    options = parse_connect_options(
-        scheme, f"{hosts}?{others}", TLS_PORT if tls else PORT, "COUCHDB", tls=tls
-    )
-    return CouchAdapter(options, unquote(databases[-1]) if databases else "")
+    port = TLS_PORT if tls else PORT
+    options = parse_connect_options(scheme, rest, port, "COUCHDB", tls=tls, extra=("database",))
+    # The query's decoder turns "+" into a space, and only "+" is valid in a database name.
+    return CouchAdapter(options, options.extra.get("database", "").replace(" ", "+"))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from functools import cached_property
 from typing import Literal
 
 from cluster.membership.members import NodeId, natural_order
 from tui.engines.couchdb.replies import MAINTENANCE, NodeReply
-from tui.engines.couchdb.shard_maps import ShardMaps
+from tui.engines.couchdb.shard_maps import ShardMaps, differing_databases, display_order
 from tui.engines.errors import PollError
 
 Absence = Literal["down", "hung", "disconnected", "maintenance", "removed"]
@@ -47,6 +48,52 @@ class ClusterState:
         self.removed_owners = sorted(self.maps.copy_counts.keys() - self.members, key=natural_order)
         self.idle_members = sorted(self.members - self.maps.copy_counts.keys(), key=natural_order)
         """The members that own no range."""
+        self.down = tuple(sorted(self.members - self.connected - self.hung, key=natural_order))
+        self.in_maintenance = tuple(n for n, r in self.replies.items() if r.status == MAINTENANCE)
+        self._complete = {n: reply.maps for n, reply in self.replies.items() if reply.maps.complete}
+
+    @cached_property
+    def conflicts(self) -> dict[str, tuple[str, ...]]:
+        """The losing revisions of each database whose shard map has a conflict."""
+        return {
+            name: reply.maps.by_database[name].conflicts
+            for reply in self.replies.values()
+            for name in reply.maps.conflicted
+        }
+
+    @cached_property
+    def differing(self) -> frozenset[str]:
+        """The databases whose shard maps differ between nodes."""
+        return differing_databases(tuple(self._complete.values()))
+
+    @cached_property
+    def created_twice(self) -> list[str]:
+        """The databases for which disconnected nodes use different shard files."""
+        if not any(map(self.missing_peers, self.replies)):
+            return []
+        all_maps = [maps.by_database for maps in self._complete.values()]
+        return [
+            name
+            for name in sorted(self.differing, key=display_order)
+            if len({maps[name].suffix for maps in all_maps if name in maps}) > 1
+        ]
+
+    def dissenters(self, database: str) -> tuple[NodeId, ...]:
+        """Return the nodes that lack a database's shard map, or else the nodes that have its least
+        common revision. The database must be in `differing`.
+        """
+        holders: dict[str | None, list[NodeId]] = {}
+        for name, maps in self._complete.items():
+            found = maps.by_database.get(database)
+            holders.setdefault(found.revision if found else None, []).append(name)
+        lacking = holders.pop(None, [])
+        if lacking and database not in self.created_twice:
+            return tuple(lacking)
+        return tuple(min(reversed(holders.values()), key=len))
+
+    def is_alone(self, name: NodeId) -> bool:
+        """Return whether the cluster has other members, and all of them are down."""
+        return 0 < len(self.members - {name}) == len(self.down)
 
     def absence(self, observer: NodeReply, owner: NodeId) -> Absence | None:
         """Return the reason why the node `observer` can't use the replicas on the node `owner`.

@@ -8,12 +8,16 @@ Copies always differ for a moment while clients write. A copy that has less than
 goal, which is the state of the others at that time. The copy is behind only if it misses that goal
 in a later reading. Document counts show missing documents within seconds. The checkpoints of internal
 replication also show missing updates, but they trail by several seconds in a healthy cluster.
+
+A verification proves that a node has the writes that it missed. It accepts only a goal that was read
+from all owners, with checkpoints, after the verification began.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Mapping
+from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.membership.members import NodeId
@@ -30,6 +34,10 @@ COUNT_GRACE_US: Final = 2_000_000
 """Time that a copy has to reach the document count of the other copies."""
 CHECKPOINT_GRACE_US: Final = 30_000_000
 """Time that internal replication has to confirm a change."""
+TRAILING_DOCUMENTS_MAX: Final = 100
+"""Number of recent documents that a verified copy may lack after clients have stopped writing. A
+node in maintenance mode receives writes only through internal replication, so it always trails.
+"""
 
 
 class Shard(NamedTuple):
@@ -68,6 +76,16 @@ class _Goal(NamedTuple):
     since: int
     documents: int
     sequences: dict[str, int]
+    planned_at: int
+    """Time at which the round was planned, or 0 if an owner couldn't be read."""
+
+
+class Verification(NamedTuple):
+    """The check that all copies on one node have caught up."""
+
+    since: int
+    pending: dict[Shard, int]
+    """The copies that aren't known to have caught up, each with the number of missing documents."""
 
 
 Readings = Mapping[NodeId, CopyState]
@@ -85,8 +103,11 @@ class CopyTracker:
         """Number of ranges in the current pass."""
         self.passes = 0
         """Number of passes in which every range has had its turn."""
-        self.unverified: dict[NodeId, set[Shard]] = {}
-        """For each node that has returned, the shards in which it isn't known to have caught up."""
+        self.verifications: dict[NodeId, Verification] = {}
+        self._urgent: dict[Shard, None] = {}
+        """The shards that a verification needs to read. They come before those in `_queue`."""
+        self._counts: dict[Shard, int] = {}
+        """The highest document count of each shard with a goal, when the shard was last read."""
         self._queue: deque[Shard] = deque()
         self._pass_at = self._round_at = self._first_round_at = 0
         self._goals: dict[Shard, dict[NodeId, _Goal]] = {}
@@ -112,20 +133,24 @@ class CopyTracker:
         """Whether the first polling round hasn't finished yet, or its result still needs to be
         confirmed.
         """
-        return not self.rounds or any(
+        if not self.rounds or 0 < len(self._urgent) <= 4 * ROUND_RANGES:
+            return True
+        return any(
             goal.since == self._first_round_at and shard not in self._lags
             for shard, goals in self._goals.items()
             for goal in goals.values()
         )
 
     def verify(self, node: NodeId, maps: ShardMaps, at: int) -> None:
-        """Start a new pass over all ranges, and track which replicas on `node` have caught up since
-        the node came back.
-        """
-        self._start_pass(maps, at)
-        self.unverified[node] = {shard for shard in self._queue if node in _owners(shard, maps)}
-        for goals in self._goals.values():
-            goals.pop(node, None)
+        """Start verifying that each copy on `node` has the writes that were made before `at`."""
+        pending = {
+            Shard(database, each.suffix, name): 0
+            for database, each in maps.by_database.items()
+            for name, owners in each.placement.ranges
+            if node in owners
+        }
+        self.verifications[node] = Verification(at, pending)
+        self._urgent |= dict.fromkeys(pending)
 
     def plan_round(self, maps: ShardMaps, at: int) -> dict[Shard, tuple[NodeId, ...]] | None:
         """Return the shards to read in the next polling round, each mapped to its owners. Return
@@ -137,9 +162,13 @@ class CopyTracker:
         if not self._queue and at - self._pass_at >= PASS_INTERVAL_US:
             self._start_pass(maps, at)
         limit = ROUND_RANGES if self.rounds else FIRST_ROUND_RANGES
-        shards = list(self._goals)[: limit // 2 if self._queue else limit]
-        while self._queue and len(shards) < limit:
-            shards.append(self._queue.popleft())
+        if not self.verifications:
+            self._urgent.clear()
+        has_others = bool(self._queue or self._urgent)
+        shards = dict.fromkeys(islice(self._goals, limit // 2 if has_others else limit))
+        shards |= dict.fromkeys(islice(self._urgent, limit - len(shards)))
+        while self._queue and (len(shards) < limit or self._queue[0] in shards):
+            shards[self._queue.popleft()] = None
             self.passes += not self._queue
         return {shard: _owners(shard, maps) for shard in shards}
 
@@ -152,14 +181,14 @@ class CopyTracker:
         self._pass_at, self.total = at, len(self._queue)
         current = set(self._queue)
         self._in_sync = {s: value for s, value in self._in_sync.items() if s in current}
-        self.unverified = {node: shards & current for node, shards in self.unverified.items()}
 
     def needs_checkpoints(self, shard: Shard, copies: Readings) -> bool:
         """Return whether a shard's checkpoints should be read, because they might reveal lag that
         the document counts don't show.
         """
         has_changes = len(copies) > 1 and any(copy.update_seq for copy in copies.values())
-        return bool(self.rounds) and has_changes and self._in_sync.get(shard) != _signature(copies)
+        is_wanted = bool(self.rounds) or not self.verifications.keys().isdisjoint(copies)
+        return is_wanted and has_changes and self._in_sync.get(shard) != _signature(copies)
 
     def record_round(
         self, plan: Mapping[Shard, Collection[NodeId]], readings: Mapping[Shard, Readings], at: int
@@ -171,36 +200,62 @@ class CopyTracker:
         self._first_round_at = self._first_round_at or at
         for shard, owners in plan.items():
             if shard in readings:
-                self._record(shard, readings[shard], at)
+                self._record(shard, owners, readings[shard], at)
             elif shard in self._goals:
                 self._goals[shard] = self._goals.pop(shard)
-            for node in self.unverified.keys() - owners:
-                self.unverified[node].discard(shard)
+            self._urgent.pop(shard, None)
+            for node, verification in self.verifications.items():
+                if node not in owners and self._round_at >= verification.since:
+                    verification.pending.pop(shard, None)
+                elif shard in verification.pending and shard not in self._goals:
+                    self._urgent[shard] = None
         self.rounds += 1
 
-    def _record(self, shard: Shard, copies: Readings, at: int) -> None:
-        previous = self._goals.pop(shard, {})
-        self._lags.pop(shard, None)
+    def _record(self, shard: Shard, owners: Collection[NodeId], copies: Readings, at: int) -> None:
+        previous, old_lags = self._goals.pop(shard, {}), self._lags.pop(shard, [])
         most = max((copy.documents for copy in copies.values()), default=0)
+        is_busy = most > self._counts.pop(shard, most)
+        is_complete = copies.keys() >= {*owners}
         latest = {copy.uuid: copy.last_change for copy in copies.values()}
-        current = _Goal(at, most, latest)
+        current = _Goal(at, most, latest, self._round_at if is_complete else 0)
         goals: dict[NodeId, _Goal] = {}
+        lags: list[Lag] = []
         for node, copy in copies.items():
-            goal = previous.get(node, current)
-            if _reaches(copy, goal, current):
-                self.unverified.get(node, set()).discard(shard)
-                if not _reaches(copy, current, current):
-                    goals[node] = current
-                continue
-            goals[node] = goal
-            lacks_documents = copy.documents < min(goal.documents, most)
-            if at - goal.since >= (COUNT_GRACE_US if lacks_documents else CHECKPOINT_GRACE_US):
-                self._lags.setdefault(shard, []).append(Lag(shard, node, most - copy.documents))
+            goal, missing = previous.get(node, current), most - copy.documents
+            was_behind = any(lag.node == node for lag in old_lags)
+            if was_behind and not is_complete and copy.documents < goal.documents:
+                # The copy with the missing documents can't be read, but they are still missing.
+                goals[node] = goal
+                lags.append(Lag(shard, node, max(missing, goal.documents - copy.documents)))
+            elif _reaches(copy, current, current):
+                self._confirm(shard, node, current)
+            elif _reaches(copy, goal, current):
+                goals[node] = current
+                is_close = is_busy or missing <= TRAILING_DOCUMENTS_MAX
+                if is_close and at - goal.since < CHECKPOINT_GRACE_US:
+                    self._confirm(shard, node, goal)
+            else:
+                goals[node] = goal
+                lacks_documents = copy.documents < min(goal.documents, most)
+                if at - goal.since >= (COUNT_GRACE_US if lacks_documents else CHECKPOINT_GRACE_US):
+                    lags.append(Lag(shard, node, missing))
+            if node in goals and (verification := self.verifications.get(node)):
+                is_far = missing > TRAILING_DOCUMENTS_MAX and not is_busy
+                is_overdue = at - goals[node].since >= CHECKPOINT_GRACE_US
+                if is_far or is_overdue or shard in verification.pending:
+                    verification.pending[shard] = missing
+        if lags:
+            self._lags[shard] = lags
         if goals:
-            self._goals[shard] = goals
+            self._goals[shard], self._counts[shard] = goals, most
             self._in_sync.pop(shard, None)
         elif any(latest.values()):
             self._in_sync[shard] = _signature(copies)
+
+    def _confirm(self, shard: Shard, node: NodeId, reached: _Goal) -> None:
+        verification = self.verifications.get(node)
+        if verification is not None and reached.planned_at >= verification.since:
+            verification.pending.pop(shard, None)
 
 
 def _reaches(copy: CopyState, goal: _Goal, current: _Goal) -> bool:

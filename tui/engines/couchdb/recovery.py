@@ -2,88 +2,192 @@
 
 CouchDB stores no hints and moves no shards. Its only automatic stages are reconnecting to a node, and
 internal replication to the copies that the shard maps assign to that node.
+
+An operator puts a node into service when its catch-up is done, so "done" needs proof. Every copy on
+the node must be compared with all other copies of its range, after the last event that could have
+made the node miss writes. While one of those other copies can't be read, the catch-up waits.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId, natural_order
+from cluster.membership.members import NodeId
 from cluster.observed import RecoveryStage
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import CopyTracker
+from tui.engines.couchdb.phrases import first_databases, ordered
+from tui.engines.couchdb.shard_maps import ShardMaps, new_owners
+from tui.view.format import counted, joined
 
 START: Final = "Start the node"
+RESUME: Final = "Resume the node"
 RECONNECT: Final = "Reconnect"
-MOVE_SHARDS: Final = "Move shards"
+MOVE_SHARDS: Final = "Fix shard maps"
 CATCH_UP: Final = "Copies catch up"
+STALL_US: Final = 30_000_000
+"""Time without progress after which a catch-up with lagging copies counts as stalled."""
+
+
+class CatchUp(NamedTuple):
+    """The progress of one responding node whose copies might lack writes."""
+
+    node: NodeId
+    total: int
+    """Number of copies on the node."""
+    remaining: int
+    """Number of copies that aren't known to have caught up."""
+    documents: int
+    """Number of documents that those copies lacked when they were last read."""
+    databases: tuple[str, ...]
+    """The first few databases of those copies. If some copies are behind, only their databases."""
+    blockers: tuple[NodeId, ...]
+    """The nodes that must be readable and connected before the copies can be compared."""
+    in_maintenance: bool
+    is_behind: bool
+    """Whether a copy has been behind for longer than normal replication takes."""
+    is_stalled: bool = False
+
+    @property
+    def is_done(self) -> bool:
+        return not (self.remaining or self.blockers)
+
+    @property
+    def may_lack_documents(self) -> bool:
+        """Whether the copies are known to be behind, or are out of service and unverified."""
+        return self.is_behind or (self.in_maintenance and not self.is_done)
 
 
 class RecoveryMonitor:
-    """A monitor that tracks the recovery of each failed node until the node's replicas have caught
+    """A monitor that follows each node that might have missed writes, until its copies have caught
     up.
     """
 
     def __init__(self, copies: CopyTracker) -> None:
         self._copies = copies
         self._away: set[NodeId] = set()
-        """The members that have missed writes, and haven't returned yet."""
-        self._owned_nothing: set[NodeId] | None = None
-        """The members without shards in the previous poll. Their first copies start empty."""
+        """The members that might have missed writes, and whose verification hasn't started."""
+        self._started_at: dict[NodeId, int] = {}
+        self._maps: ShardMaps | None = None
+        self._progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
+        """The remaining copies and documents of each node, and the time of their last change."""
 
-    def update(self, state: ClusterState, at: int) -> Iterator[RecoveryStage]:
-        """Yield the current recovery stages, and start verifying the replicas on nodes that have
-        come back.
-        """
-        copies, counts = self._copies, state.maps.copy_counts
-        for name in state.removed_owners:
-            detail = f"Replace {name} in the shard maps. CouchDB never moves its copies."
-            yield RecoveryStage(name, MOVE_SHARDS, "manual", detail, 0, counts[name], "copies")
+    def start_verifications(self, state: ClusterState, at: int) -> None:
+        """Start verifying the copies of the nodes that need it, and stop where it isn't possible."""
+        verifications = self._copies.verifications
+        self._away |= self._find_interrupted(state)
+        self._away |= {lag.node for lag in self._copies.lags}.union(
+            state.in_maintenance
+        ).difference(verifications)
         self._away &= state.members
-        for name in copies.unverified.keys() - state.members:
-            del copies.unverified[name]
-        if self._owned_nothing is not None:
-            self._away |= self._owned_nothing & counts.keys()
-        self._owned_nothing = {*state.idle_members} if counts and state.maps.complete else None
-        behind = {lag.node for lag in copies.lags}
-        for name in sorted(state.members, key=natural_order):
-            if stage := self._absence_stage(state, name):
-                self._away.add(name)
-                copies.unverified.pop(name, None)
-                yield stage
-                if name in counts:
-                    detail = f"Internal replication updates the copies of {name} when it returns."
-                    yield RecoveryStage(
-                        name, CATCH_UP, "waiting", detail, 0, counts[name], "copies"
-                    )
-            elif name in state.replies:
-                if name in self._away or (name in behind and name not in copies.unverified):
-                    self._away.discard(name)
-                    copies.verify(name, state.maps, at)
-                if name in copies.unverified:
-                    yield self._catch_up_stage(name, counts.get(name, 0), name in behind)
+        for name in (*self._away, *verifications):
+            if name not in state.replies or _find_blockers(state, name):
+                verifications.pop(name, None)
+                self._away |= {name} & state.members
+            elif name in self._away and state.maps.complete:
+                self._away.remove(name)
+                self._copies.verify(name, state.maps, at)
 
-    def _absence_stage(self, state: ClusterState, name: NodeId) -> RecoveryStage | None:
-        if name not in state.connected or name in state.hung:
-            verb = "Resume" if name in state.hung else "Start"
-            detail = f"{verb} or replace {name}. CouchDB doesn't rebuild its copies on other nodes."
-            return RecoveryStage(name, START, "manual", detail)
-        if name not in state.replies:
-            return None
-        # A node on the larger side of a split has not failed, although it also lacks peers.
-        missing = len(state.missing_peers(name))
-        if missing and 2 * missing >= len(state.members & state.connected):
-            detail = f"{name} is running. CouchDB keeps trying to connect to it."
-            return RecoveryStage(name, RECONNECT, "running", detail)
+    def _find_interrupted(self, state: ClusterState) -> set[NodeId]:
+        """Return the members that are absent, have restarted, or were assigned new copies."""
+        names = {name for name in state.members if _absence_stage(state, name)}
+        started_at = {name: reply.started_at for name, reply in state.replies.items()}
+        names |= {name for name, at in started_at.items() if self._started_at.get(name, at) != at}
+        self._started_at = {n: at for n, at in self._started_at.items() if n in state.members}
+        self._started_at |= started_at
+        if state.maps.complete and state.maps is not self._maps:
+            names |= new_owners(self._maps or state.maps, state.maps)
+            self._maps = state.maps
+        return names
+
+    def measure(self, state: ClusterState, at: int) -> list[CatchUp]:
+        """Return the progress of each responding node that is catching up.
+
+        A finished catch-up is returned once, or for as long as the node is in maintenance mode.
+        """
+        verifications, lags = self._copies.verifications, self._copies.lags
+        catch_ups: list[CatchUp] = []
+        progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
+        for name in ordered(state.replies.keys() & {*self._away, *verifications}):
+            total = state.maps.copy_counts.get(name, 0)
+            behind = {lag.shard: lag.documents for lag in lags if lag.node == name}
+            pending = behind
+            if name in verifications and name in state.in_maintenance:
+                # These copies always trail while clients write, so only the verification counts.
+                pending = verifications[name].pending
+                behind = {shard: count for shard, count in behind.items() if shard in pending}
+            elif name in verifications:
+                pending = verifications[name].pending | behind
+            amounts = len(pending) if name in verifications else total, sum(pending.values())
+            before, since = self._progress.get(name, (amounts, at))
+            progress[name] = amounts, since if before == amounts else at
+            catch_up = CatchUp(
+                name, total, *amounts, first_databases(s.database for s in behind or pending),
+                _find_blockers(state, name), name in state.in_maintenance, bool(behind),
+                is_stalled=bool(behind) and at - progress[name][1] >= STALL_US,
+            )  # fmt: skip
+            if catch_up.is_done and not catch_up.in_maintenance:
+                verifications.pop(name, None)
+            catch_ups.append(catch_up)
+        self._progress = {c.node: progress[c.node] for c in catch_ups if not c.blockers}
+        return catch_ups
+
+    def stages(self, state: ClusterState, catch_ups: Sequence[CatchUp]) -> Iterator[RecoveryStage]:
+        """Yield the current stages. They describe the state, and leave the advice to the findings."""
+        counts, by_node = state.maps.copy_counts, {each.node: each for each in catch_ups}
+        for name in state.removed_owners:
+            detail = f"The shard maps still name {name}. CouchDB never moves its copies."
+            yield RecoveryStage(name, MOVE_SHARDS, "manual", detail, 0, counts[name], "copies")
+        for name in ordered({*self._away, *by_node}):
+            if absence := _absence_stage(state, name):
+                yield absence
+            elif name in state.replies and state.is_alone(name):
+                detail = f"No other member is running for {name} to connect to."
+                yield RecoveryStage(name, RECONNECT, "waiting", detail)
+            if name in by_node and name in counts and not absence:
+                yield _catch_up_stage(by_node[name])
+            elif name in counts:
+                detail = f"Internal replication updates the copies on {name} when it is reachable."
+                yield RecoveryStage(name, CATCH_UP, "waiting", detail, 0, counts[name], "copies")
+
+
+def _find_blockers(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
+    """Return the nodes whose absence makes it impossible to verify the copies on `name`.
+
+    Any node that shares a range with `name` can hold writes that no other node has. A removed owner
+    always counts, because `name` might still be assigned its ranges.
+    """
+    if name not in state.maps.copy_counts:
+        return ()
+    usable = state.replies.keys() & state.replies[name].membership.all_nodes
+    return ordered((state.maps.co_owners([name]) - usable).union(state.removed_owners))
+
+
+def _absence_stage(state: ClusterState, name: NodeId) -> RecoveryStage | None:
+    if name in state.hung or name in state.down:
+        detail = f"CouchDB doesn't rebuild the copies of {name} on other nodes."
+        return RecoveryStage(name, RESUME if name in state.hung else START, "manual", detail)
+    if name not in state.replies:
         return None
+    # A node on the larger side of a split has not failed, although it also lacks peers.
+    missing = len(state.missing_peers(name))
+    if missing and 2 * missing >= len(state.members & state.connected):
+        detail = f"{name} is running. By default, CouchDB tries to reconnect every 37 seconds."
+        return RecoveryStage(name, RECONNECT, "running", detail)
+    return None
 
-    def _catch_up_stage(self, name: NodeId, total: int, is_behind: bool) -> RecoveryStage:
-        remaining = len(self._copies.unverified[name])
-        if remaining or is_behind:
-            detail = f"Internal replication sends {name} the writes that it missed."
-            done = max(0, total - max(1, remaining))
-            return RecoveryStage(name, CATCH_UP, "running", detail, done, total, "copies")
-        del self._copies.unverified[name]
+
+def _catch_up_stage(catch_up: CatchUp) -> RecoveryStage:
+    name, total = catch_up.node, catch_up.total
+    if catch_up.blockers:
+        detail = f"The copies on {name} can't be verified without {joined(catch_up.blockers)}."
+        return RecoveryStage(name, CATCH_UP, "waiting", detail, 0, total, "copies")
+    if catch_up.is_done:
         detail = f"Every copy on {name} has the writes that it missed."
         return RecoveryStage(name, CATCH_UP, "done", detail, total, total, "copies")
+    detail = f"The copies on {name} are being compared with the other copies."
+    if catch_up.documents:
+        detail = f"The copies on {name} still lack {counted(catch_up.documents, 'document')}."
+    done = max(0, total - catch_up.remaining)
+    return RecoveryStage(name, CATCH_UP, "running", detail, done, total, "copies")

@@ -8,7 +8,7 @@ for each placement instead of once for each database.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import cached_property, lru_cache
 from typing import Final
 
@@ -116,8 +116,9 @@ def layout_of(placement: Placement, members: frozenset[NodeId] = frozenset()) ->
     }
     copies = max(1, *map(len, owners_by_end.values()))
     template = RingLayout(
-        (), (), (), 0, HIGHEST, copies, quorum_of(copies), placement.hash_function, RING_TERMS
-    )
+        (), (), (), 0, HIGHEST, copies, quorum_of(copies), placement.hash_function, RING_TERMS,
+        hex_digits=8,
+    )  # fmt: skip
     return build_layout(template, owners_by_end, members)
 
 
@@ -163,6 +164,17 @@ class ShardMaps:
         """The databases whose maps aren't valid."""
         return [name for name, each in self.by_database.items() if not each.valid]
 
+    @cached_property
+    def _owner_sets(self) -> frozenset[tuple[NodeId, ...]]:
+        return frozenset(
+            owners for placement in self.by_placement for _, owners in placement.ranges
+        )
+
+    def co_owners(self, names: Collection[NodeId]) -> set[NodeId]:
+        """Return the other nodes that share a range with one of the given nodes."""
+        shared = (owners for owners in self._owner_sets if any(name in owners for name in names))
+        return {owner for owners in shared for owner in owners}.difference(names)
+
     def rings(self, members: frozenset[NodeId], only: str = "") -> dict[str, RingLayout]:
         """Return the ring layout of each database, keyed by database name. If `only` is given,
         include only that database.
@@ -177,6 +189,25 @@ class ShardMaps:
             }
             self._rings = (members, only), rings
         return self._rings[1]
+
+
+def new_owners(old: ShardMaps, new: ShardMaps) -> set[NodeId]:
+    """Return the nodes that `new` adds to a range that already exists in `old`."""
+    changes = {
+        (before.placement, after.placement)
+        for name, after in new.by_database.items()
+        if (before := old.by_database.get(name))
+        and before.suffix == after.suffix
+        and before.placement is not after.placement
+    }
+    return {
+        node
+        for before, after in changes
+        for previous in [dict(before.ranges)]
+        for name, owners in after.ranges
+        for node in owners
+        if node not in previous.get(name, owners)
+    }
 
 
 @lru_cache(maxsize=1)

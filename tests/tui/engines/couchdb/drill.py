@@ -116,7 +116,7 @@ class Drill:
         seen = await self.finds("map-conflict")
         assert (await cluster.call(C1, "GET", "/twice"))["doc_count"] == len(names(""))
         (loser,) = (await cluster.call(C1, "GET", f"{MAPS}/twice?conflicts=true"))["_conflicts"]
-        assert loser in seen.finding.next_step
+        assert loser in seen.finding.cause
         for _, path in shard_files(await cluster.call(C1, "GET", f"{MAPS}/twice?rev={loser}")):
             await self._merge(path, "twice")
         await cluster.call(C1, "DELETE", f"{MAPS}/twice?rev={loser}")
@@ -137,14 +137,15 @@ class Drill:
         cluster, nodes = self.cluster, "/_node/_local/_nodes"
         maintenance = "/_node/_local/_config/couchdb/maintenance_mode"
         cluster.kill(C4)
-        await self.write(C1, names("replaced"))
+        await self.write(C1, [f"replaced-{number}" for number in range(3_000)])
         await cluster.start(C5)
         await cluster.call(C1, "PUT", f"{nodes}/{C5}", {})
         revision = (await cluster.call(C1, "GET", f"{nodes}/{C4}"))["_rev"]
         await cluster.call(C1, "DELETE", f"{nodes}/{C4}?rev={revision}")
-        removed, idle = (await self.finds("removed-owner", "idle-member")).view.troubles
-        (old,), (new,) = removed.nodes, idle.nodes
+        old, new = C4, C5
+        await self.inspector.advises(f"maintenance_mode to true on {new}", WAIT_S)
         await cluster.call(new, "PUT", maintenance, "true")
+        await self.inspector.advises(f"replace {old} with {new}", WAIT_S)
         for database in await cluster.call(C1, "GET", "/_all_dbs"):
             document = await cluster.call(C1, "GET", f"{MAPS}/{database}")
             if old in document["by_node"]:
@@ -155,8 +156,9 @@ class Drill:
         await self.inspector.until(lambda s: "copies-missing/removed-owner" not in s.diagnoses)
         for database in await cluster.call(C1, "GET", "/_all_dbs"):
             await cluster.call(C1, "POST", f"/{database}/_sync_shards", {})
-        await self.inspector.until(lambda s: stages(s, new).get(CATCH_UP) == "done", WAIT_S)
-        await self.finds("maintenance-mode")
+        seen = await self.inspector.advises(f"maintenance_mode to false on {new}", WAIT_S)
+        assert stages(seen, new)[CATCH_UP] == "done"
+        assert await self.holds_everything()
         await cluster.call(new, "PUT", maintenance, "false")
         await self.recovers()
 

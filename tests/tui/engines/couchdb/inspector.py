@@ -25,6 +25,8 @@ class Inspector:
     async def poll(self) -> Observation:
         poll = await self.adapter.look(500_000)
         self._view = fold(self._view, self._differ.diff(poll))
+        steps = [finding.next_step for finding in poll.troubles if finding.next_step]
+        assert len(steps) <= 1, steps
         return Observation(status(self._view, poll.at), self._view, poll, self.adapter.failure)
 
     async def until(
@@ -50,6 +52,21 @@ class Inspector:
             ),
             within_s,
         )
+
+    async def advises(self, text: str, within_s: float = 30.0) -> Observation:
+        """Poll until the next step contains `text`."""
+        return await self.until(lambda seen: text in next_step(seen), within_s)
+
+    async def after_rounds(self, count: int = 4) -> list[Observation]:
+        """Poll until the copies have been read `count` more times, and return all observations."""
+        copies, observations = self.adapter.copies, list[Observation]()
+        goal = copies.rounds + count
+        await self.until(lambda seen: observations.append(seen) or copies.rounds >= goal)
+        return observations
+
+
+def next_step(seen: Observation) -> str:
+    return next((finding.next_step for finding in seen.poll.troubles if finding.next_step), "")
 
 
 def stages(seen: Observation, node: str) -> dict[str, str]:

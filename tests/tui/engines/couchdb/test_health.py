@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
-from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
+from cluster.membership.members import NodeId
+from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting, stages
 from tui.engines.couchdb import copies
-from tui.engines.couchdb.recovery import CATCH_UP, MOVE_SHARDS, RECONNECT, START
+from tui.engines.couchdb.recovery import RECONNECT
 from tui.view.ring_ranges import shares
 
 FIRST_RANGE = "00000000-1fffffff"
@@ -40,7 +40,7 @@ async def test_each_further_failure_has_a_greater_impact(
     await cluster.kill(C2)
     seen, down = await inspector.finds("below-quorum"), f"{C2} {C4}"
     seen.expect("too-few-owners/below-quorum", down, "50% of database quiz")
-    assert not seen.finding.clients_served
+    assert (seen.finding.clients_served, seen.finding.rings) == (True, ("quiz",))
 
 
 async def test_single_survivor_reports_the_outage_although_up_is_ok(cluster: FakeCluster) -> None:
@@ -48,6 +48,10 @@ async def test_single_survivor_reports_the_outage_although_up_is_ok(cluster: Fak
     async with inspecting(cluster.address(C3)) as inspector:
         seen, down = await inspector.finds("no-live-copy"), f"{C1} {C2} {C4}"
     seen.expect("queries-refused/no-live-copy", down, "25% of database quiz")
+    assert not seen.finding.clients_served
+    assert {each.address for each in seen.poll.rows[C3].opinions.values()} == {
+        f"{name.partition('@')[2]}:{cluster.port}" for name in cluster.nodes
+    }
 
 
 async def test_tiny_range_without_a_quorum_is_found(
@@ -74,8 +78,7 @@ async def test_split_is_judged_for_each_side(cluster: FakeCluster, inspector: In
     await inspector.settled()
     cluster.split(C4)
     seen = await inspector.finds("no-live-copy", "not-connected")
-    assert seen.finding.impact.endswith(f"25% of database quiz on {C4}")
-    assert "restore the connection" in seen.finding.next_step
+    assert seen.finding.impact == f"Requests fail on {C4} for 25% of database quiz"
     assert (stages(seen, C4)[RECONNECT], stages(seen, C1)) == ("running", {})
 
 
@@ -86,7 +89,7 @@ async def test_database_created_on_both_sides_of_a_split(
     winner = shard_map("twice", {WHOLE_RING: [C1, C2, C3]}, _rev="1-b")
     cluster.put(winner, [C1, C2])
     cluster.put(winner | {"_rev": "1-a", "shard_suffix": [46, 49]}, [C3, C4])
-    await inspector.finds("below-quorum", "created-twice", "not-connected")
+    await inspector.finds("created-twice", "below-quorum", "not-connected")
     cluster.put(winner | {"_conflicts": ["1-a"]})
     for node in cluster.nodes.values():
         node.connected = {*cluster.nodes}
@@ -108,41 +111,25 @@ async def test_badly_edited_map(
     (await inspector.finds("map-invalid")).expect("owners-disagree/map-invalid", "", "edited")
 
 
-async def test_replaced_node_stays_an_owner_until_the_maps_are_edited(
+async def test_split_reports_the_effect_on_the_larger_side_too(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
-    await inspector.settled()
-    await cluster.replace(C4, C5)
-    seen = await inspector.finds("removed-owner", "idle-member")
-    seen.expect("copies-missing/removed-owner", C4, "75% of database quiz", f"with {C5}")
-    assert shares(seen.view.observed.rings[0].layout)[C5] == 0
-    assert seen.poll.rows[C1].opinions[C4].state is MemberState.LEFT
-    assert stages(seen, C4) == {MOVE_SHARDS: "manual"}
-    by_range = RECORDED["shard_map"]["by_range"]
-    moved = {name: [C5 if n == C4 else n for n in owners] for name, owners in by_range.items()}
-    cluster.nodes[C5].documents[FIRST_RANGE] = None
-    cluster.put(shard_map("quiz", moved, _rev="2-a"))
-    (await inspector.finds("copies-behind")).expect("copies-missing/copies-behind", C5, "7 doc")
-    cluster.nodes[C5].documents.clear()
-    assert (await inspector.finds()).status.fine
+    cluster.put(shard_map("pairs", {FIRST_RANGE: [C1, C4], "20000000-ffffffff": [C1, C2]}))
+    cluster.split(C4)
+    finding = (await inspector.finds("no-live-copy", "not-connected")).finding
+    assert finding.rings == ("pairs", "quiz")
+    assert finding.short == f"Requests fail on {C4} for parts of 2 databases"
+    assert f"on {C1}, {C2} and {C3}, quorum fails for 12% of database pairs" in finding.cause
 
 
-async def test_returned_node_catches_up_in_stages(
+async def test_member_without_shards_and_cluster_without_databases(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
-    await inspector.settled()
-    await cluster.kill(C4)
-    assert stages(await inspector.finds("copies-down"), C4) == {
-        START: "manual",
-        CATCH_UP: "waiting",
-    }
-    cluster.nodes[C4].documents[FIRST_RANGE] = 3
-    await cluster.start(C4)
-    seen = await inspector.finds("copies-behind")
-    seen.expect("copies-missing/copies-behind", C4, "4 documents")
-    assert [(s.state, s.done, s.total) for s in seen.poll.recovery] == [("running", 5, 6)]
-    cluster.nodes[C4].documents.clear()
-    await inspector.until(lambda seen: stages(seen, C4) == {CATCH_UP: "done"})
+    cluster.put(shard_map("quiz", {WHOLE_RING: [C1, C2, C3]}))
+    seen = await inspector.finds("idle-member")
+    assert (seen.finding.nodes, shares(seen.view.observed.rings[0].layout)[C4]) == ((C4,), 0)
+    cluster.put({"_id": "quiz", "_deleted": True})
+    assert (await inspector.finds("no-databases")).status.fine
 
 
 async def test_missed_updates_are_found_by_the_checkpoints(
@@ -150,7 +137,7 @@ async def test_missed_updates_are_found_by_the_checkpoints(
 ) -> None:
     monkeypatch.setattr(copies, "CHECKPOINT_GRACE_US", 100_000)
     cluster.nodes[C2].checkpoint = 5
-    (await inspector.finds("copies-behind")).expect("copies-missing/copies-behind", C2, "6 copies")
+    (await inspector.finds("catching-up")).expect("copies-missing/catching-up", C2)
     cluster.nodes[C2].checkpoint = 7
     await inspector.finds()
 
@@ -161,9 +148,9 @@ async def test_maintenance_mode_counts_against_the_quorum(
     cluster.nodes[C2].status = "maintenance_mode"
     seen = await inspector.finds("maintenance-mode")
     seen.expect("member-away/maintenance-mode", C2)
-    assert seen.finding.clients_served
+    assert (seen.finding.clients_served, seen.finding.out_of_service) == (True, (C2,))
     await cluster.kill(C4)
-    await inspector.finds("below-quorum", "maintenance-mode")
+    assert (await inspector.finds("below-quorum")).finding.out_of_service == (C2,)
     cluster.nodes[C2].status = "nolb"
     await inspector.finds("copies-down", "not-in-service")
 

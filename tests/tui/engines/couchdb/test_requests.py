@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import ssl
 from pathlib import Path
@@ -20,6 +21,7 @@ from tests.tui.engines.couchdb.fake import (
     shard_map,
 )
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting
+from tui.engines.couchdb import adapter, copy_reader
 from tui.engines.couchdb.client import ALLOWED
 from tui.engines.couchdb.copies import FIRST_ROUND_RANGES, ROUND_RANGES
 from tui.engines.registry import EngineError, with_secret_file, without_secrets
@@ -63,6 +65,30 @@ async def test_database_option_limits_the_rings_but_not_the_checks(cluster: Fake
     async with inspecting(f"{cluster.address()}?database=a%2Fb") as inspector:
         seen = await inspector.finds("copies-down")
     assert [ring.names for ring in seen.view.observed.rings] == [("a/b",)]
+
+
+async def test_unknown_database_is_an_error_until_it_is_created(cluster: FakeCluster) -> None:
+    async with inspecting(f"{cluster.address()}?database=qiuz") as inspector:
+        seen = await inspector.settled()
+        assert (seen.poll.rows, "Choose from: quiz" in str(seen.failure)) == ({}, True)
+        cluster.put(shard_map("qiuz", {"00000000-ffffffff": [C1, C2, C3]}))
+        await inspector.until(lambda seen: seen.failure is None and seen.view.observed.rings)
+
+
+async def test_unknown_option_lists_the_database_option(cluster: FakeCluster) -> None:
+    with pytest.raises(EngineError, match="database="):
+        Inspector(f"{cluster.address()}?databse=quiz", 0)
+
+
+async def test_slow_first_comparison_is_reported_only_when_it_is_late(
+    inspector: Inspector, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(adapter, "FIRST_ROUND_WAIT_S", 0.0)
+    monkeypatch.setattr(copy_reader, "read_copy", lambda *_: asyncio.Event().wait())
+    seen = await inspector.until(lambda seen: len(seen.poll.rows) == 4)
+    assert (seen.poll.unsettled, seen.poll.skipped_checks) == (True, ())
+    monkeypatch.setattr(adapter, "STARTUP_US", 0)
+    assert len((await inspector.poll()).poll.skipped_checks) == 1
 
 
 @pytest.mark.parametrize(

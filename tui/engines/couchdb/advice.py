@@ -1,0 +1,169 @@
+"""Chooses the one action that an operator should take next. This module does no I/O.
+
+Problems often occur together, and their remedies can conflict. For example, leaving maintenance mode
+restores a quorum, but it also puts incomplete copies into service. The next step is therefore chosen
+from the state of the whole cluster, and all other findings have no step.
+
+Steps that bring copies back come first, and steps that give up a copy come last. A step contains no
+counter, so its text changes only when the operator has something new to do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
+from urllib.parse import quote
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tui.engines.couchdb.availability import Level, find_shortage
+from tui.engines.couchdb.cluster_state import ClusterState
+from tui.engines.couchdb.phrases import name_or_count, ordered
+from tui.engines.couchdb.recovery import CatchUp
+from tui.view.format import joined
+
+_SETTING: Final = "couchdb/maintenance_mode"
+_REPLACE: Final = '"Replace a node" in `help couchdb`'
+_RECOVER: Final = '"Recover hidden documents" in `help couchdb`'
+_SHORTAGES: Final = ("no-live-copy", "below-quorum", "copies-down")
+
+
+class Step(NamedTuple):
+    """An action for the operator."""
+
+    text: str
+    short: str
+    subcodes: tuple[str, ...]
+    """The subcodes of the findings that the action resolves."""
+
+
+def choose_step(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+    """Return the next action, or None if no node or copy needs one."""
+    return (
+        _stop_divergence(state)
+        or _restore_nodes(state, catch_ups)
+        or _reconnect(state)
+        or _correct_map(state)
+        or _recover_documents(state)
+        or _move_shards(state, catch_ups)
+        or _finish_catch_up(state, catch_ups)
+    )
+
+
+def with_one_step(findings: Sequence[Finding], step: Step | None) -> list[Finding]:
+    """Return the findings with `step` on the first alarm that it resolves, and with no other step.
+
+    If `step` is None, the first alarm that has a step of its own keeps that step.
+    """
+    alarms = [finding for finding in findings if finding.alarm]
+    if step is None:
+        chosen = advised = next((finding for finding in alarms if finding.next_step), None)
+    else:
+        chosen = next((f for f in alarms if f.subcode in step.subcodes), next(iter(alarms), None))
+        advised = chosen and replace(chosen, next_step=step.text, short_step=step.short)
+    return [
+        advised if advised and finding is chosen else replace(finding, next_step="", short_step="")
+        for finding in findings
+    ]
+
+
+def _holds_only_copies(
+    state: ClusterState, nodes: Collection[NodeId], catch_ups: Sequence[CatchUp]
+) -> bool:
+    """Return whether one of `nodes` owns a range that has no complete copy on a running node."""
+    incomplete = (each.node for each in catch_ups if each.may_lack_documents)
+    unusable = frozenset((*state.down, *state.hung, *state.removed_owners, *incomplete))
+    shortage = find_shortage(state.maps, unusable, Level.NO_COPY)
+    return shortage is not None and not shortage.owners.isdisjoint(nodes)
+
+
+def _stop_divergence(state: ClusterState) -> Step | None:
+    if not state.created_twice:
+        return None
+    name = state.created_twice[0]
+    short = f"stop writing to {name} on {name_or_count(state.dissenters(name))}"
+    text = f"stop writing to {name} on {joined(state.dissenters(name))}, then reconnect the nodes"
+    return Step(text, short, ("created-twice",))
+
+
+def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+    if hung := ordered(state.hung & state.members):
+        short = f"resume or restart {name_or_count(hung)}"
+        subcodes = (*_SHORTAGES[:2], "member-hung")
+        return Step(f"resume or restart {joined(hung)}", short, subcodes)
+    if not (down := state.down):
+        return None
+    start, short = f"start {joined(down)}", f"start {name_or_count(down)}"
+    if _holds_only_copies(state, down, catch_ups):
+        data = "its data directory, which holds"
+        data = data if len(down) == 1 else "their data directories, which hold"
+        return Step(f"{start} with {data} the only copies", short, _SHORTAGES)
+    if len(down) > 1 or state.conflicts:
+        return Step(start, short, _SHORTAGES)
+    return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
+
+
+def _reconnect(state: ClusterState) -> Step | None:
+    if not any(map(state.missing_peers, state.replies)):
+        return None
+    short = "restore the network between the nodes"
+    text = f"{short}, and create no database until they reconnect"
+    return Step(text, short, (*_SHORTAGES[:2], "not-connected"))
+
+
+def _correct_map(state: ClusterState) -> Step | None:
+    if not state.maps.invalid:
+        return None
+    text = f"correct /_node/_local/_dbs/{quote(state.maps.invalid[0], safe='')}"
+    return Step(text, "correct the shard map", ("map-invalid",))
+
+
+def _recover_documents(state: ClusterState) -> Step | None:
+    if not state.conflicts:
+        return None
+    return Step(f"follow {_RECOVER}", f"see {_RECOVER}", ("map-conflict",))
+
+
+def _move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+    if not (removed := state.removed_owners):
+        return None
+    subcodes = (*_SHORTAGES[:2], "removed-owner")
+    if _holds_only_copies(state, removed, catch_ups):
+        names = joined(removed)
+        text = (
+            f"start {names} with the only copies, and add {'it' if len(removed) == 1 else 'them'}"
+        )
+        short = f"add {name_or_count(removed)} to _nodes again"
+        return Step(f"{text} to _nodes again", short, subcodes)
+    candidates = {*state.idle_members, *state.in_maintenance} - state.maps.co_owners(removed)
+    if len(removed) > 1 or len(candidates) != 1:
+        return Step(f"follow {_REPLACE}", f"see {_REPLACE}", subcodes)
+    (old,), (new,) = removed, candidates
+    if new not in state.in_maintenance:
+        text = f"set {_SETTING} to true on {new} (step 2 of {_REPLACE})"
+        return Step(text, f"put {new} in maintenance mode", subcodes)
+    text = f"replace {old} with {new} in each shard map (step 3 of {_REPLACE})"
+    return Step(text, f"move the shards to {new}", subcodes)
+
+
+def _finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+    subcodes = (*_SHORTAGES[:2], "maintenance-mode", "catching-up", "copies-behind")
+    if ready := ordered(c.node for c in catch_ups if c.is_done and c.in_maintenance):
+        text = f"set {_SETTING} to false on {joined(ready)}"
+        short = f"end maintenance mode on {name_or_count(ready)}"
+        return Step(text, short, subcodes)
+    pending = [c for c in catch_ups if not c.is_done and (c.may_lack_documents or not c.blockers)]
+    if unread := ordered(n for c in pending for n in c.blockers if n not in state.replies):
+        text = f"let masterless read {joined(unread)}, so that it can compare the copies"
+        return Step(text, f"let masterless read {name_or_count(unread)}", subcodes)
+    if stalled := next((c for c in pending if c.is_stalled), None):
+        short = f"run POST /{quote(stalled.databases[0], safe='')}/_sync_shards"
+        return Step(f"{short}, because the copies make no progress", short, subcodes)
+    if not (nodes := ordered(c.node for c in pending)):
+        return None
+    text = f"wait for the copies on {joined(nodes)} to catch up"
+    if any(c.in_maintenance for c in pending):
+        text = f"keep maintenance mode on, and {text}"
+    return Step(text, f"wait for {name_or_count(nodes)} to catch up", subcodes)

@@ -1,0 +1,185 @@
+"""Finds the ranges that have too few usable copies. This module does no I/O.
+
+`/_up` reports "ok" even if all other nodes are down, so availability is computed from the shard maps
+and from each node's connections. Any node coordinates requests, so the result can differ by node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from cluster.findings import AlarmCode, Finding
+from cluster.membership.members import NodeId
+from tui.engines.couchdb.cluster_state import Absence, ClusterState
+from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count, ordered, with_predicate
+from tui.engines.couchdb.replies import NodeReply
+from tui.engines.couchdb.shard_maps import ShardMaps, layout_of
+from tui.view.format import counted, joined
+from tui.view.ring_ranges import below, owners_of
+
+
+class Level(IntEnum):
+    """What a range lacks. The most severe level comes first."""
+
+    NO_COPY = 0
+    NO_QUORUM = 1
+    COPY_MISSING = 2
+
+
+_CODES: Final[dict[Level, tuple[AlarmCode, str]]] = {
+    Level.NO_COPY: ("queries-refused", "no-live-copy"),
+    Level.NO_QUORUM: ("too-few-owners", "below-quorum"),
+    Level.COPY_MISSING: ("copies-missing", "copies-down"),
+}
+_PREDICATES: Final[dict[Absence, tuple[str, str]]] = {
+    "down": ("is down", "are down"),
+    "hung": ("is paused or hung", "are paused or hung"),
+    "removed": ("was removed from _nodes", "were removed from _nodes"),
+    "maintenance": ("is in maintenance mode", "are in maintenance mode"),
+}
+
+
+class Shortage(NamedTuple):
+    """A summary of the ranges that have too few usable copies."""
+
+    level: Level
+    rings: tuple[str, ...]
+    """One database for each affected placement. User databases come first, and among them the one
+    with the largest affected part.
+    """
+    fraction: float
+    """The affected part of the first database in `rings`."""
+    databases: int
+    owners: frozenset[NodeId]
+    """The unusable owners of the affected ranges, in all databases."""
+
+    @property
+    def share(self) -> str:
+        """A phrase such as "50% of database shop". A part is never rounded to 0% or 100%."""
+        percent = 100 if self.fraction == 1 else min(99, round(100 * self.fraction))
+        return f"{percent or '<1'}% of database {self.rings[0]}"
+
+    @property
+    def extent(self) -> str:
+        """The phrase from `share`, followed by the number of other affected databases."""
+        others = counted(self.databases - 1, "other database")
+        return f"{self.share} and parts of {others}" if self.databases > 1 else self.share
+
+    @property
+    def short_extent(self) -> str:
+        """A short phrase that still covers all affected databases."""
+        return f"parts of {self.databases:,} databases" if self.databases > 1 else self.share
+
+
+def find_shortage(maps: ShardMaps, unusable: frozenset[NodeId], level: Level) -> Shortage | None:
+    """Summarize the ranges that are at `level` or worse without the nodes in `unusable`. Return
+    None if there are no such ranges.
+    """
+    affected: list[Shortage] = []
+    for placement, names in maps.by_placement.items():
+        layout = layout_of(placement)
+        if not layout.members or (level and unusable.isdisjoint(layout.members)):
+            continue
+        needed = (1, layout.quorum, layout.replicas)[level]
+        if fraction := below(layout, unusable, needed)[1]:
+            ranges = ({*owners_of(layout, index)} for index in range(len(layout.ends)))
+            owners = unusable & {
+                n for each in ranges if len(each - unusable) < needed for n in each
+            }
+            affected.append(Shortage(level, (names[0],), fraction, len(names), owners))
+    if not affected:
+        return None
+    affected.sort(key=lambda s: (s.rings[0].startswith("_"), -s.fraction, s.rings))
+    return affected[0]._replace(
+        rings=tuple(each.rings[0] for each in affected[:RINGS_MAX]),
+        databases=sum(each.databases for each in affected),
+        owners=frozenset[NodeId]().union(*(each.owners for each in affected)),
+    )
+
+
+class _Side(NamedTuple):
+    """The nodes that can use the same copies, and the most severe shortage of their clients."""
+
+    observers: tuple[NodeId, ...]
+    absent: Mapping[NodeId, Absence]
+    shortage: Shortage
+
+    @property
+    def outcome(self) -> tuple[Level, str]:
+        return self.shortage.level, self.shortage.share
+
+
+def _find_sides(state: ClusterState) -> list[_Side]:
+    """Return the sides that have a shortage, with the most severe shortage first."""
+    views: dict[frozenset[tuple[NodeId, Absence]], list[NodeReply]] = {}
+    for reply in state.replies.values():
+        reasons = ((owner, state.absence(reply, owner)) for owner in state.maps.copy_counts)
+        views.setdefault(frozenset((n, why) for n, why in reasons if why), []).append(reply)
+    sides: list[_Side] = []
+    for view, observers in views.items():
+        maps = max((reply.maps for reply in observers), key=lambda m: len(m.by_database))
+        for level in Level:
+            # While a quorum remains, the other kinds of absence have findings of their own.
+            absent: dict[NodeId, Absence] = {
+                n: why for n, why in view if level < Level.COPY_MISSING or why == "down"
+            }
+            if shortage := find_shortage(maps, frozenset(absent), level):
+                sides.append(_Side(ordered(r.name for r in observers), absent, shortage))
+                break
+    return sorted(sides, key=lambda s: (s.shortage.level, -s.shortage.fraction, -len(s.observers)))
+
+
+def check_availability(state: ClusterState) -> Finding | None:
+    """Return a finding for the most severe shortage that affects the clients of any node, or None
+    if there is no shortage.
+    """
+    sides = _find_sides(state)
+    if not sides:
+        return None
+    worst = sides[0]
+    shortage, alike = worst.shortage, [side for side in sides if side.outcome == worst.outcome]
+    if len({side.shortage.databases for side in alike}) > 1:
+        shortage = shortage._replace(databases=max(side.shortage.databases for side in alike))
+    nodes, observers = ordered(shortage.owners), ordered(n for s in alike for n in s.observers)
+    is_local = shortage.level < Level.COPY_MISSING and len(observers) < len(state.replies)
+    hangs = any(worst.absent[name] == "hung" for name in nodes)
+    effect = _describe_effect(shortage.level, hangs=hangs)
+    where = f" on {joined(observers)}" if is_local else ""
+    short_where = f" on {name_or_count(observers)}" if is_local else ""
+    reason = cause = _describe_reason(nodes, worst.absent)
+    if shortage.level is Level.NO_QUORUM:
+        cause += ", so requests can hang" if hangs else ", so writes return 202"
+    others = (s for s in sides if s not in alike and s.shortage.level < Level.COPY_MISSING)
+    if other := max(others, key=lambda side: len(side.observers), default=None):
+        other_effect = _describe_effect(other.shortage.level, hangs=hangs).lower()
+        cause += f"; on {joined(other.observers)}, {other_effect} for {other.shortage.share}"
+    code, subcode = _CODES[shortage.level]
+    return Finding(
+        code, f"{effect}{where} for {shortage.extent}", cause, nodes,
+        next_step="" if nodes else f"correct /_node/_local/_dbs/{shortage.rings[0]}",
+        short=f"{effect}{short_where} for {shortage.short_extent}", short_cause=reason,
+        subcode=subcode, rings=shortage.rings, out_of_service=state.in_maintenance,
+    )  # fmt: skip
+
+
+def _describe_effect(level: Level, *, hangs: bool) -> str:
+    match level:
+        case Level.NO_COPY:
+            return "Requests hang" if hangs else "Requests fail"
+        case Level.NO_QUORUM:
+            return "Quorum fails"
+        case Level.COPY_MISSING:
+            return "A copy is missing"
+
+
+def _describe_reason(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, Absence]) -> str:
+    clauses = [
+        with_predicate(names, *predicates)
+        for absence, predicates in _PREDICATES.items()
+        if (names := [name for name in nodes if absent[name] == absence])
+    ]
+    if any(absent[name] == "disconnected" for name in nodes):
+        clauses.append("the cluster is split")
+    return ", and ".join(clauses) or "the shard map assigns that part to no node"

@@ -1,0 +1,38 @@
+"""Phrases that the findings, the advice and the recovery stages share."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
+
+from cluster.membership.members import NodeId, natural_order
+from tui.engines.couchdb.shard_maps import display_order
+from tui.view.format import counted, joined
+
+RINGS_MAX: Final = 32
+"""Maximum number of databases that a finding lists as affected."""
+
+
+def ordered(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
+    return tuple(sorted({*names}, key=natural_order))
+
+
+def with_predicate(names: Sequence[NodeId], singular: str, plural: str) -> str:
+    """Return a clause such as "c1 and c2 are down"."""
+    return f"{joined(list(names))} {singular if len(names) == 1 else plural}"
+
+
+def name_or_count(names: Sequence[NodeId]) -> str:
+    """Return the name of a single node, or else a phrase such as "2 nodes"."""
+    return names[0] if len(names) == 1 else f"{len(names)} nodes"
+
+
+def first_databases(names: Iterable[str]) -> tuple[str, ...]:
+    """Return the first few databases in display order, for `Finding.rings`."""
+    return tuple(sorted({*names}, key=display_order)[:RINGS_MAX])
+
+
+def describe_databases(names: Collection[str]) -> str:
+    """Return a phrase such as "database shop and 2 other databases"."""
+    more = f" and {counted(len(names) - 1, 'other database')}" if len(names) > 1 else ""
+    return f"database {min(names, key=display_order)}{more}"
