@@ -70,3 +70,25 @@ def test_other_host_name_and_other_ca_are_rejected(tmp_path: Path) -> None:
         handshake(client_context(ca_file), server, "other")
     with pytest.raises(ssl.SSLCertVerificationError):
         handshake(client_context(issue(tmp_path / "b")[0]), server, "node")
+
+
+@pytest.mark.parametrize(
+    ("files", "culprit"),
+    [
+        (("junk", "", ""), "junk"),
+        (("", "junk", "a/node.pem"), "junk"),
+        (("", "a/ca.pem", ""), "a/ca.pem"),
+        (("", "a/node.pem", "junk"), "junk"),
+        (("", "a/node.pem", "b/node.pem"), "b/node.pem"),
+    ],
+)
+def test_error_names_the_unusable_file(
+    tmp_path: Path, files: tuple[str, str, str], culprit: str
+) -> None:
+    for folder in "ab":
+        issue(tmp_path / folder)
+    (tmp_path / "junk").write_text("secret\n")
+    with pytest.raises(ssl.SSLError) as raised:
+        client_context(*(name and str(tmp_path / name) for name in files))
+    assert raised.value.filename == str(tmp_path / culprit)
+    assert "_ssl.c" not in str(raised.value)

@@ -160,7 +160,10 @@ def _no_response_error(at: str, error: TransportError, *, unknown: bool) -> NoAn
         advice = "The process might be paused or hung. Try the HTTP address of another node."
         message = f"{at} accepted the connection but did not respond. {advice}"
     elif isinstance(cause, HTTPException):
-        ways = f"For a Redis server, use redis://{at}. For a node with TLS, use https://{at}"
+        ways = (
+            f"For a Redis server, use redis://{at}, and for Cassandra, cassandra://{at}. "
+            f"For a node with TLS, use https://{at}"
+        )
         message = f"{at} did not send a valid HTTP response ({reason}). {ways}"
     elif getattr(cause, "reason", "") in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
         message = f"the TLS handshake with {at} failed. If the node doesn't use TLS, use http://."

@@ -247,15 +247,15 @@ def ring(args: argparse.Namespace) -> int:
     from tui.status.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
-    result, none = placed(view, now), unavailable_reason(view, "ring")
+    no_data = (f"{f.impact}." for f in view.troubles if f.subcode == "no-databases")
+    result, none = placed(view, now), next(no_data, "") or unavailable_reason(view, "ring")
     if view.observed.rings and args.json:
         return show(to_json(result | rings_json(view, now, args.name, args.key)))
     if view.observed.rings:
         return show(rings_text(view, now, args.name, args.key))
     if args.name is not None or args.key is not None:
-        raise CommandError(
-            "--name and --key need named rings, and this cluster has none", EXIT_USAGE
-        )
+        message = f"--name and --key need named rings, and this cluster has none. {none}"
+        raise CommandError(message.rstrip(), EXIT_USAGE)
     return show(to_json(result) if args.json else [none] if none else ring_text(result))
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
+from cluster.membership.members import NodeId, natural_order
 from cluster.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 from tui.status.observed import (
     agreement_text,
@@ -237,9 +237,10 @@ def group_line(group: GroupStatus) -> str:
     return f"{title}: the views differ; {'; '.join(described)}"
 
 
-def ring_line(ring: NamedRingStatus) -> str:
-    more = f" and {ring.count - 1:,} more" if ring.count > 1 else ""
-    return f"{ring.kind} {ring.names[0]}{more}: {ring.summary}"
+def ring_line(ring: NamedRingStatus, name: str | None = None) -> str:
+    """Describe a ring. `name` is the one that the user selected among the rings with this layout."""
+    more = f" and {ring.count - 1:,} more" if ring.count > 1 and not name else ""
+    return f"{ring.kind} {name or ring.names[0]}{more}: {ring.summary}"
 
 
 def backlog_lines(links: list[LinkStatus], hint_unit: str) -> Iterator[str]:
@@ -263,11 +264,20 @@ def duplicate_lines(processes: list[NamedProcessStatus]) -> list[str]:
 
 
 def recovery_lines(recoveries: list[RecoveryStatus]) -> Iterator[str]:
-    """Yield a line for each stage that hasn't finished."""
+    """Yield a line for the stages that each node is in. Nodes in the same stage share a line.
+
+    A stage that waits for an earlier one is omitted.
+    """
+    groups: dict[tuple[str, StageState], dict[NodeId, MeasuredStageStatus]] = {}
     for recovery in recoveries:
-        for stage in recovery.measured_stages:
-            if stage.state != "done":
-                progress = f", {stage.done:,} of {stage.total:,} {stage.unit}" * bool(stage.total)
-                state = "not automatic" if stage.state == "manual" else stage.state
-                text = f"recovery of {recovery.node}: {stage.label} ({state}{progress})."
-                yield f"{text} {stage.detail}".rstrip()
+        unfinished = [stage for stage in recovery.measured_stages if stage.state != "done"]
+        for stage in [each for each in unfinished if each.state != "waiting"] or unfinished[:1]:
+            groups.setdefault((stage.label, stage.state), {})[recovery.node] = stage
+    for (label, state), by_node in groups.items():
+        stages = list(by_node.values())
+        done, total = sum(s.done for s in stages), sum(s.total for s in stages)
+        progress = f", {done:,} of {total:,} {stages[0].unit}" * bool(total)
+        state_text = "not automatic" if state == "manual" else state
+        detail = stages[0].detail if len({stage.detail for stage in stages}) == 1 else ""
+        nodes = ", ".join(sorted(by_node, key=natural_order))
+        yield f"recovery of {nodes}: {label} ({state_text}{progress}). {detail}".rstrip()

@@ -56,7 +56,8 @@ def wrapped(lines: Iterable[str], width: int | None) -> list[str]:
             elif text_width(f"{result[-1]} {word}") <= width:
                 result[-1] += f" {word}"
             else:
-                result.append(_INDENT * (text_width(_INDENT + word) <= width) + word)
+                indent = margin + _INDENT
+                result.append(indent * (text_width(indent + word) <= width) + word)
     return result
 
 

@@ -9,7 +9,7 @@ import zlib
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from tui.view.murmur3 import cassandra_position
+from tui.view.murmur3 import cassandra_position, invalid_key_reason
 from tui.view.phash2 import libring_position
 
 
@@ -55,7 +55,13 @@ KEY_HASHES: Final[dict[str, KeyHash]] = {
     "crc32-partition": KeyHash(
         "CRC-32 of the partition", partition_position, partitioned_id_problem
     ),
-    "murmur3": KeyHash("Murmur3", cassandra_position),
+    "murmur3": KeyHash("Murmur3", cassandra_position, invalid_key_reason),
     "phash2": KeyHash("erlang:phash2", libring_position),
 }
 """The known functions, by the name that `RingLayout.hash_function` contains."""
+
+
+def key_problem(hash_function: str, key: str) -> str:
+    """Return the reason why a ring with this hash function can't store `key`, or an empty string."""
+    function = KEY_HASHES.get(hash_function)
+    return function.rejects(key.encode(errors="surrogateescape")) if function else ""

@@ -4,7 +4,8 @@ The token is the first half of the 128-bit MurmurHash3. Cassandra's version diff
 reference implementation, because it treats the bytes of the last, incomplete block as signed.
 
 A key is text unless it starts with a CQL type hint, as in `(int)42`. A composite key has a type hint
-for each component, as in `(text)berlin,(int)42`.
+for each component, as in `(text)berlin,(int)42`. Text that starts with a word in parentheses needs
+the hint `(text)`.
 """
 
 from __future__ import annotations
@@ -20,35 +21,62 @@ _MASK: Final = 2**64 - 1
 _C1: Final = 0x87C37B91114253D5
 _C2: Final = 0x4CF5AD432745937F
 _INTEGER_BYTES: Final = {"tinyint": 1, "smallint": 2, "int": 4, "bigint": 8}
-_HINT: Final = re.compile(
-    rb"(?:^|,)\((text|varchar|ascii|tinyint|smallint|int|bigint|uuid|timeuuid|blob)\)"
-)
+_TEXT_TYPES: Final = ("text", "varchar", "ascii")
+_TYPES: Final = (*_TEXT_TYPES, *_INTEGER_BYTES, "uuid", "timeuuid", "blob")
+_HINT: Final = re.compile(rb"(?:^|, *)\(([A-Za-z]+)\)")
+KEY_BYTES_MAX: Final = 65_535
+"""Cassandra's limit on the size of a partition key."""
 
 
 def cassandra_position(key: bytes) -> int:
-    """Return the Cassandra token of a key that the user entered.
-
-    If the key contains a value that is invalid for its specified type, the whole key is hashed as
-    text.
+    """Return the Cassandra token of a key that the user entered. An invalid key is hashed as text,
+    so check it with `invalid_key_reason` first.
     """
-    before, *parts = _HINT.split(key)
-    if before or not parts:
-        return token(key)
     try:
-        values = [_serialize(k.decode(), v) for k, v in zip(parts[::2], parts[1::2], strict=True)]
-        if len(values) == 1:
-            return token(values[0])
-        return token(b"".join(len(value).to_bytes(2) + value + b"\0" for value in values))
-    except (ValueError, OverflowError):
+        return token(_serialize_key(key))
+    except ValueError:
         return token(key)
+
+
+def invalid_key_reason(key: bytes) -> str:
+    """Return the reason why `key` is not a valid partition key, or an empty string if it is valid."""
+    try:
+        _serialize_key(key)
+    except ValueError as error:
+        return str(error)
+    return ""
+
+
+def _serialize_key(key: bytes) -> bytes:
+    """Return a key in Cassandra's binary format. Raises ValueError if the key is invalid."""
+    if len(key) > KEY_BYTES_MAX:
+        raise ValueError(f"a partition key can be at most {KEY_BYTES_MAX:,} bytes long")
+    before, *parts = _HINT.split(key)
+    if before and parts:
+        raise ValueError("each component of a composite key needs a type hint, such as (text)")
+    kinds = [kind.decode().lower() for kind in parts[::2]]
+    values = list(map(_serialize, kinds, parts[1::2])) or [key]
+    if len(values) > 1:
+        return b"".join(len(value).to_bytes(2) + value + b"\0" for value in values)
+    if not values[0]:
+        raise ValueError("a partition key cannot be empty")
+    return values[0]
 
 
 def _serialize(kind: str, value: bytes) -> bytes:
-    if kind in _INTEGER_BYTES:
-        return int(value).to_bytes(_INTEGER_BYTES[kind], signed=True)
-    if kind in ("uuid", "timeuuid"):
-        return UUID(value.decode()).bytes
-    return bytes.fromhex(value.decode().removeprefix("0x")) if kind == "blob" else value
+    if kind not in _TYPES:
+        raise ValueError(f"the type hint ({kind}) is not supported; use one of {', '.join(_TYPES)}")
+    if kind in _TEXT_TYPES:
+        return value
+    try:
+        if kind in _INTEGER_BYTES:
+            return int(value).to_bytes(_INTEGER_BYTES[kind], signed=True)
+        text = value.decode().strip()
+        return (
+            bytes.fromhex(text.lower().removeprefix("0x")) if kind == "blob" else UUID(text).bytes
+        )
+    except (ValueError, OverflowError):
+        raise ValueError(f"the value after ({kind}) is not valid for that type") from None
 
 
 def token(data: bytes) -> int:

@@ -203,7 +203,8 @@ def test_a_command_is_shown_completely_or_not_at_all(size: tuple[int, int]) -> N
     assert step in action or "erlang" not in action
     assert all(":erlang.list_to_pid(" in line for line in lines if "pid(" in line)
     printed = " ".join(" ".join(status_text(status(cluster.view, cluster.at), size[0])).split())
-    assert finding.detail in printed
+    assert finding.cause in printed
+    assert finding.next_step in printed
 
 
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])

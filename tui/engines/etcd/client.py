@@ -183,7 +183,7 @@ class EtcdSession:
             return EtcdError(detail, "auth", "needless-user")
         if _wants_login(response):
             detail = (
-                f"{at} requires a user; use "
+                f"{at} requires a user and a password; use "
                 f"{self.scheme.replace('http', 'etcd')}://USER@HOST:PORT with --password-file FILE"
             )
             return EtcdError(detail, "auth", "user-required")
