@@ -102,7 +102,9 @@ def add(words: Commands) -> None:
         help="Name of one ring of an external system, whose ranges are then listed (default: all rings)",
     )
     command.add_argument(
-        "--key", metavar="KEY", help="Key whose owners to show on the rings of an external system"
+        "--key",
+        metavar="KEY",
+        help="Key whose owners to show on the rings of an external system. A Cassandra key is text unless it starts with a type hint, as in (int)42",
     )
     command = words.add(
         "incidents", incidents, "List node failures and the stages of their recovery"

@@ -38,6 +38,10 @@ def cassandra_position(key: bytes) -> int:
         return token(key)
 
 
+def has_type_hint(key: bytes) -> bool:
+    return _HINT.match(key) is not None
+
+
 def invalid_key_reason(key: bytes) -> str:
     """Return the reason why `key` is not a valid partition key, or an empty string if it is valid."""
     try:

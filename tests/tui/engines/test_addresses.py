@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from argparse import ArgumentTypeError
 from pathlib import Path
 
 import pytest
 
+from tui.cli import argument_types
 from tui.engines.addresses import parse_hosts_and_options, read_password_file
 from tui.sources.polled import EngineError, open_adapter
 
@@ -29,11 +31,28 @@ def test_nested_url_or_missing_comma_is_not_a_host_name(hosts: str) -> None:
         ("etcd://127.0.0.1:1?cert=me.pem", "etcds://"),
         ("etcds://127.0.0.1:1?key=me.key", "cert=FILE"),
         ("etcds://127.0.0.1:1?cacert=/nowhere/ca.pem", "/nowhere/ca.pem"),
+        ("couchdb://admin@127.0.0.1:1?databse=secret", "database="),
+        ("couchdb://admin@127.0.0.1:1/secret", "path"),
+        ("couchdb://admin@127.0.0.1:1,couchdb://admin:secret@127.0.0.1:2", "only once"),
     ],
 )
 def test_error_for_an_option_names_the_correction(address: str, fragment: str) -> None:
     with pytest.raises(EngineError, match=fragment) as caught:
         open_adapter(address, lambda _: None)
+    assert "secret" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("text", "fragment"),
+    [
+        ("http://admin:secret@127.0.0.1:1", "couchdb://USER@"),
+        ("admin:secret@127.0.0.1:1", "couchdb://USER@"),
+        ("couch://admin:secret@127.0.0.1:1", "did you mean couchdb"),
+    ],
+)
+def test_error_for_a_missing_scheme_suggests_one(text: str, fragment: str) -> None:
+    with pytest.raises(ArgumentTypeError, match=fragment) as caught:
+        argument_types.address(text)
     assert "secret" not in str(caught.value)
 
 
