@@ -303,6 +303,11 @@ def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
     if silent:
         tone, clause = silent_clause(view, now, judged, silent)
         return tone, present(clause, owners, rates)
+    if stopped := _undetected_outside_sample(case):
+        text = f"{with_verb(stopped, 'has', 'have')} stopped"
+        long = f"{text}, and no sampled node has noticed yet"
+        clause = statement("node-silent", long, text, subcode="unsampled", nodes=stopped)
+        return "warn", present(clause, owners, rates)
     if last is not None and _is_latest_event(case, last):
         _, clauses = incident_clauses(view, now, judged, _main_incident(view, last), case.gone)
         return "good", present(*clauses, owners, rates)
@@ -310,6 +315,15 @@ def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
     missing = lacking.wanted - lacking.have if lacking is not None else 0
     tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
     return tone, present(agree, owners, _no_spare(case), rates)
+
+
+def _undetected_outside_sample(case: VerdictContext) -> list[NodeId]:
+    """Return the stopped nodes that have no incident yet, because they never reported."""
+    return [
+        name for name, node in case.view.nodes.items()
+        if node.process in ("gone", "paused") and not watched(case.view, name)
+        and case.judged.state(name) is MemberState.ALIVE
+    ]  # fmt: skip
 
 
 def _no_spare(case: VerdictContext) -> Finding | None:

@@ -17,6 +17,7 @@ from cluster.facts import (
     PersistFailed,
     RoomExited,
     RoomStarted,
+    WatchSampled,
     WorkloadCounted,
 )
 from cluster.membership.members import MemberState, NodeId
@@ -200,6 +201,12 @@ def _unreported_kill() -> Moment:
     return replace(view, incidents=(replace(view.incidents[0], fault=""),)), SUSPECTED
 
 
+def _stopped_outside_sample() -> tuple[ClusterView, int]:
+    view = changed(view_at(QUIET), N4, process="gone", connected=False, reported_at=0)
+    sample = WatchSampled(5, tuple(name for name in view.nodes if name != N4), 1, 5)
+    return replace(view, sample=sample), QUIET
+
+
 def _facts_missed() -> Moment:
     view = view_at(QUIET)
     return fold(view, [Fact(N1, view.nodes[N1].epoch, 10**6, QUIET, 0, FactsLost(812))]), QUIET
@@ -327,6 +334,7 @@ _BUILDERS: dict[str, Callable[[], Moment]] = {
     "http-closed": lambda: (changed(view_at(QUIET), N4, connected=False), QUIET),
     "http-fails": lambda: (changed(view_at(QUIET), N4, window_fails="refuses connections"), QUIET),
     "reports-late": lambda: (changed(view_at(QUIET), N4, reported_at=QUIET - 5 * SECOND), QUIET),
+    "stopped-outside-sample": _stopped_outside_sample,
     "news-spreading": _news_spreading,
     "two-killed": _two_killed,
     "dead-owner-of-all": _dead_owner_of_all,
