@@ -136,6 +136,8 @@ class RecoveryStage(Struct, frozen=True, array_like=True, gc=False):
     """End time in microseconds since the Unix epoch. If it is 0, the time of the first poll that
     reports the stage as done is used.
     """
+    after_return: bool = False
+    """Whether the stage can start only after the node has returned."""
 
 
 class SkippedCheck(Struct, frozen=True, array_like=True, gc=False):

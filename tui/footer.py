@@ -19,6 +19,7 @@ from tui.keys import (
 )
 from tui.names import Action, ScreenName
 from tui.scene import Scene
+from tui.status.external_systems import engine_info, reports
 
 
 class FooterAction(NamedTuple):
@@ -96,7 +97,11 @@ def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     rank = 3 if scene.selected and screen not in _VERTICAL else 1
     label = _VERTICAL.get(screen, "node")
     observed = scene.view.observed
-    if (screen == "flow" and observed.links) or (screen == "rooms" and observed.processes):
+    shows_nodes = screen == "rooms" and not reports(scene.view, "rooms")
+    if screen == "key" and engine_info(scene.view) is not None:
+        keys = FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)
+        return [keys] * (len(scene.inspection.offered) > 1)
+    if (screen == "flow" and observed.links) or shows_nodes:
         return [FooterAction("↑↓", ("node",), ("previous_node", "next_node"), rank)]
     arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
     if screen == "ring" and observed.rings:
@@ -118,6 +123,8 @@ def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if screen == "flow" and not scene.view.observed.links:
         scaled: dict[Action, int] = {"turn": 3, "gossip": 3} if scene.look.true_scale else {}
         return {"freeze": 4, "write": 2, "zoom": 3, **scaled, "replay": 5, **time}
+    if screen == "key" and engine_info(scene.view) is not None:
+        return {"find": 1, "replay": 6, **time}
     if screen == "key":
         return {"find": 1, "write": 1, "only": 3, "start": 4, "kill": 5, "replay": 6, **time}
     selected = scene.selected is not None

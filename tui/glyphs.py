@@ -91,7 +91,7 @@ _ASCII: Final = Glyphs(
     left="-",
     here=">",
     differs="|",
-    yes="y",
+    yes="+",
     no="x",
     spark="_.-:=+*#",
     bar="=",

@@ -89,6 +89,8 @@ class Drawing(NamedTuple):
     """The numbers of the first, the middle and the last partition, to be written around the band."""
     glyphs: GlyphSet = "braille"
     colour: bool = True
+    gaps: tuple[float, ...] = ()
+    """The boundaries between ranges that aren't in `ranges`, as fractions of the full circle."""
 
 
 @lru_cache(maxsize=16)
@@ -103,7 +105,7 @@ class _Painter:
         self.nodes = [node for side in drawing.sides for node in side]
         self.band = band = Band(width, height, 1 if drawing.scale else 0)
         gaps = tuple(part.start for part in drawing.ranges) if len(drawing.ranges) > 1 else ()
-        self.frame = draw_band(band, drawing.arcs, drawing.glyphs, gaps).copy()
+        self.frame = draw_band(band, drawing.arcs, drawing.glyphs, gaps or drawing.gaps).copy()
         self.arena = Arena(
             width,
             height,

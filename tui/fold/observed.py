@@ -58,11 +58,13 @@ def observation_phrase(before: ObservedState, payload: Observation) -> Phrase | 
         case GroupsObserved():
             return _group_phrase(before.groups, payload.groups)
         case RingsObserved():
-            return _ring_phrase(before.rings, payload.rings)
+            return _removal_phrase(before, payload) or _ring_phrase(before.rings, payload.rings)
         case RecoveryObserved():
             return _recovery_phrase(before.recoveries, payload.recovery)
         case ChecksSkipped():
             new = [check for check in payload.checks if check not in before.skipped_checks]
+            if before.skipped_checks and not payload.checks:
+                return Phrase("No health check is skipped any longer", "good")
             return Phrase(skipped_text(new[0]), "warn") if new else None
         case TrafficObserved() | NamesObserved():
             return None
@@ -80,6 +82,20 @@ def _group_phrase(old: tuple[ObservedGroup, ...], new: tuple[ObservedGroup, ...]
         if len(opinions) == 1 and (len(before) > 1 or before[0].members != opinions[0].members):
             return Phrase(f"{title} has {counted(len(opinions[0].members), 'member')}")
     return None
+
+
+def _removal_phrase(before: ObservedState, payload: RingsObserved) -> Phrase | None:
+    """Return a log line about rings that have disappeared, such as a deleted database."""
+    names = {name for ring in payload.rings for name in ring.names}
+    if len(names) < payload.total:  # A missing name might only have been left out of the list.
+        return None
+    removed = [name for ring in before.rings for name in ring.names if name not in names]
+    if not removed:
+        return None
+    more = f" and {len(removed) - 1:,} more" if len(removed) > 1 else ""
+    return Phrase(
+        f"No node lists {before.rings[0].layout.terms.ring} {removed[0]}{more} any longer"
+    )
 
 
 def _ring_phrase(old: tuple[ObservedRing, ...], new: tuple[ObservedRing, ...]) -> Phrase | None:

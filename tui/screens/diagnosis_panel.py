@@ -25,6 +25,7 @@ from tui.status.agreement import agreement
 from tui.status.external_systems import engine_info, remedies, reports
 from tui.status.findings import findings
 from tui.status.observed import skipped_text
+from tui.status.statements import capitalized
 from tui.view.format import counted, cut_name, short_names
 from tui.view.text_width import text_width
 
@@ -46,8 +47,34 @@ def needs_diagnosis(scene: Scene) -> bool:
     return not scene.own and any(f.alarm and f.next_step for f in findings(scene.view, scene.now))
 
 
-def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
+def _alarms(scene: Scene) -> list[Finding]:
+    """Return the alarms, starting with those of the adapter as the verdict does."""
     alarms = [finding for finding in findings(scene.view, scene.now) if finding.alarm]
+    return sorted(alarms, key=lambda finding: finding not in scene.view.troubles)
+
+
+def diagnosis_rows(scene: Scene, width: int) -> int:
+    """Return the height that a panel of the given width needs to show every problem in full."""
+    return len([*_rows(scene, _alarms(scene), max(10, width - 4))]) + 2
+
+
+def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> list[Finding]:
+    """Shorten the alarms so that as many as possible fit. The last alarms lose details first."""
+    forms = list(alarms)
+
+    def excess() -> int:
+        return sum(len([*_finding_rows(scene, form, width)]) for form in forms) - height
+
+    for index in reversed(range(1, len(forms))):
+        if excess() > 0:
+            impact = forms[index].short or forms[index].impact
+            step = forms[index].short_step or forms[index].first_step or forms[index].next_step
+            forms[index] = replace(forms[index], impact=impact, cause="", next_step=step)
+    return [_fitting_form(scene, forms[0], width, height), *forms[1:]]
+
+
+def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    alarms = _alarms(scene)
     glyphs = SETS[scene.glyphs]
     status = (
         f"{glyphs.no} {counted(len(alarms), 'problem')}" if alarms else f"{glyphs.yes} no problems"
@@ -59,8 +86,7 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     rows = list(_rows(scene, alarms, width))
     hidden = len(rows) - (box.height - 2)
     if hidden > 0 and alarms:
-        first = _fitting_form(scene, alarms[0], width, box.height - 2)
-        rows = list(_rows(scene, [first, *alarms[1:]], width))
+        rows = list(_rows(scene, _shortened(scene, alarms, width, box.height - 2), width))
     more = first_fitting(("The status command prints the rest.", "more: status"), box.width - 5)
     content = paint_panel(
         frame,
@@ -116,6 +142,8 @@ def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
     glyphs, target = SETS[scene.glyphs], finding_target(finding, scene.view)
     mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
     text = f"{finding.impact}: {finding.cause}." if finding.cause else f"{finding.impact}."
+    if not text.startswith(tuple(scene.view.nodes)):
+        text = capitalized(text)
     yield from _paragraph(mark, text, "", width, target)
     yield from _paragraph(("  → ", "accent"), finding.next_step, "accent", width, target)
 
@@ -132,6 +160,7 @@ def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Fi
         finding.short_step or finding.next_step,
     )
     forms = [replace(finding, cause=cause, next_step=step) for step in steps for cause in causes]
+    forms.append(replace(forms[-1], impact=finding.short or finding.impact))
     fitting = (form for form in forms if len([*_finding_rows(scene, form, width)]) <= height)
     return next(fitting, forms[-1])
 

@@ -14,10 +14,10 @@ from tui.screens.chrome import fit
 from tui.screens.matrix_tiles import node_labels
 from tui.screens.parts import visible_names
 from tui.status.agreement import agreement
-from tui.status.external_systems import engine_info
+from tui.status.external_systems import engine_info, reports
 from tui.view.format import age, counted, duration
 from tui.view.model import Disagreement, NodeView
-from tui.view.series import bucketed, fill_gaps
+from tui.view.series import bucketed, fill_gaps, longest_gap
 from tui.view.text_width import text_width
 
 
@@ -32,12 +32,13 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
     labels = node_labels(scene, 8)
     width = max([4, *map(text_width, labels.values())])
     lag_right, heard_x = inner.x + width + 7, inner.x + width + 9
-    chart_x = heard_x + max(12, width + 8)
+    has_heard = reports(scene.view, "heard")
+    chart_x = heard_x + (max(12, width + 8) if has_heard else 11)
     columns = inner.right - chart_x
     slots = history_slots(history[0].at if history else scene.now, scene.now, columns)
     frame.text(inner.x, inner.y, "node", "muted")
     frame.right(lag_right, inner.y, "lag", "muted")
-    frame.text(heard_x, inner.y, "last heard", "muted")
+    frame.text(heard_x, inner.y, "last heard" * has_heard, "muted")
     heading = [f"missed changes, last {round(slots.span_us / 1e6)} s", "missed changes"]
     frame.text(chart_x, inner.y, first_fitting(heading, columns), "muted")
     names = list(scene.view.nodes)
@@ -60,7 +61,9 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
             at, peer = max(
                 ((at, peer) for peer, at in node.heard.items() if peer in labels), default=(0, "")
             )
-            frame.text(heard_x, y, f"{labels[peer]} {age(scene.now - at)}" if at else "–")
+            frame.text(
+                heard_x, y, f"{labels[peer]} {age(scene.now - at)}" if at else "–" * has_heard
+            )
         else:
             frame.right(
                 lag_right, y, age(scene.now - node.reported_at) if node.reported_at else "–", "warn"
@@ -78,7 +81,8 @@ def _paint_missed_changes(
     points = [
         (s.at, float(s.behind[node.name])) for s in scene.view.history if node.name in s.behind
     ]
-    series = fill_gaps(bucketed(points, scene.now, slots.span_us, slots.number, worst=True))
+    gap = longest_gap([node], max(1, slots.span_us // slots.number))
+    series = fill_gaps(bucketed(points, scene.now, slots.span_us, slots.number, worst=True), gap)
     series = stretched(series, box.width)
     curve = spark(series, max([2.0, *filter(None, series)]), scene.glyphs)
     paint_spark(frame, (box.x, box.y), curve, "band", scene.glyphs)

@@ -126,6 +126,8 @@ def whole_clauses(text: str, room: int) -> str:
     if text_width(text) <= room:
         return text
     ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= room]
-    clauses = text[: max(ends, default=0)]
+    # The part after a semicolon is advice, which can mislead unless it is complete.
+    advice = text.find("; ", 0, room + 2)
+    clauses = text[: advice if advice > 0 else max(ends, default=0)]
     balanced = clauses.count("(") == clauses.count(")")
     return clauses if balanced and room // 3 < text_width(clauses) <= room else fit(text, room)

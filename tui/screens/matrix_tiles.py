@@ -64,12 +64,13 @@ def node_labels(scene: Scene, width: int) -> dict[str, str]:
     hostless = {name.partition("@")[0] for name in names}
     if len(hostless) == len(names):
         width = min(width, max(map(text_width, hostless), default=width))
-    if width <= 3 and any(text_width(name) > width for name in names):
+    short = short_names(names, width)
+    if width <= 3 and (not short or any("…" in label for label in short.values())):
         return {
             name: clip_end(name.partition("@")[0].lstrip(ascii_letters), width) or clip(name, width)
             for name in names
         }
-    return short_names(names, width) or {name: cut_name(name, width) for name in names}
+    return short or {name: cut_name(name, width) for name in names}
 
 
 def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:

@@ -26,7 +26,13 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome import fit
 from tui.screens.forecast import profile_of
-from tui.screens.observed.recovery import ROLES, measured_duration, measured_mark, merged_stages
+from tui.screens.observed.recovery import (
+    MANUAL,
+    ROLES,
+    measured_duration,
+    measured_mark,
+    merged_stages,
+)
 from tui.screens.stages import (
     precedes_polling,
     remedy,
@@ -40,7 +46,7 @@ from tui.screens.stages import (
     with_same_cause,
 )
 from tui.status.agreement import DEAD, REMOVED, agreement
-from tui.status.external_systems import has_suspect_state, reports
+from tui.status.external_systems import engine_info, has_suspect_state, reports
 from tui.status.incident_text import StageDurations, comparable_incidents, stage_durations
 from tui.status.masters import architecture_of
 from tui.status.metrics import gossip_limit_us
@@ -63,6 +69,13 @@ STAGE_ROWS_MIN: Final = 6
 EARLIER_COLUMNS: Final = 22
 NOTE_COLUMNS: Final = 38
 NOTE_MIN: Final = 30
+_BRIEF_WAITS: Final = {
+    "reconnection": "waiting for a connection",
+    "response": "waiting for a response",
+    "restart": "waiting for a restart",
+    "detection": "waiting for a peer to notice",
+    "gossip": "waiting for the other nodes",
+}
 _PART_END: Final = re.compile(r", (?!\S+(?:,| and) )")
 """A comma that isn't inside a list of names."""
 
@@ -165,6 +178,8 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
         wait = wait_text(stage, incident, suspects=suspects)
         brief = wait_text(stage, incident, most=1, suspects=suspects)
         variants = [f"waiting for {wait}", f"waiting for {brief}", f"needs {brief}"]
+        # The names in an external system can be too long for any of these variants.
+        variants += [_BRIEF_WAITS.get(stage.wait_code, "waiting")] * bool(engine_info(scene.view))
         if not wait:
             variants = [amount]
         elif amount:
@@ -286,15 +301,16 @@ def paint_chart(
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
     shown = _fitting(stages, rows - len(costs))
-    for stage in stages if recovery is None else merged_stages(stages, recovery):
+    for number, stage in enumerate(stages if recovery is None else merged_stages(stages, recovery)):
         if isinstance(stage, RecoveryStage):
             if axis is not None and y < box.bottom:
+                frame.text(box.x, y, str(number + 1), "faint")
                 _paint_measured(frame, scene, Box(box.x, y, box.width, 1), columns, axis, stage)
                 y += 1
             continue
         if (index := stages.index(stage)) not in shown:
             continue
-        _paint_title(frame, scene, (box.x, y), index, titles[index], stage)
+        _paint_title(frame, scene, (box.x, y), number, titles[index], stage)
         limit = limits.get(stage.name, 0)
         if incident is None or axis is None:
             room = (columns.figures if limits else box.right) - columns.axis
@@ -360,9 +376,7 @@ def _paint_measured(
     _paint_bar(frame, scene, row.y, axis, period, 1)
     frame.right(columns.figures + 9, row.y, took, bold=stage.state == "running")
     if columns.notes:
-        note = ", ".join(
-            filter(None, (stage_progress(stage), "not automatic" * (stage.state == "manual")))
-        )
+        note = ", ".join(filter(None, (stage_progress(stage), MANUAL * (stage.state == "manual"))))
         frame.text(columns.notes, row.y, fit(note, row.right - columns.notes), role or "muted")
 
 

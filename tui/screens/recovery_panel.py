@@ -10,6 +10,7 @@ strip uses short names. If those don't fit, it shows the stages near the current
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -26,6 +27,7 @@ from tui.screens.chrome import fit
 from tui.screens.forecast import Due, forecasts
 from tui.screens.links import text_links
 from tui.screens.observed.recovery import (
+    MANUAL,
     ROLES,
     measured_duration,
     measured_mark,
@@ -85,8 +87,8 @@ def paint_incident_panel(
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
     legend = _later_forecasts(later, box.width - 6)
-    status, role = _status(scene, incident, stages)
     recovery = shown_recovery(scene, incident, recent=True)
+    status, role = _status(scene, incident, merged_stages(stages, recovery) if recovery else stages)
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
     if recovery is not None and running and role != "warn":
         status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
@@ -143,7 +145,7 @@ def _later_forecasts(due: list[Due], width: int) -> str:
 
 
 def _status(
-    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+    scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
 ) -> tuple[list[str], str]:
     """Return the status text for the panel's border in several lengths, and its colour role."""
     if incident is None and _undetected(scene):
@@ -153,7 +155,11 @@ def _status(
     if incident.ended:
         return _outcome(scene, incident), "good" if incident.returned else "muted"
     age = f"{duration(scene.now - incident.began)} ago"
-    numbers = [str(index + 1) for index, stage in enumerate(stages) if stage.open]
+    numbers = [
+        str(number)
+        for number, stage in enumerate(stages, 1)
+        if (stage.state == "running" if isinstance(stage, RecoveryStage) else stage.open)
+    ]
     position = f"stage{'s' if len(numbers) > 1 else ''} {', '.join(numbers)} of {len(stages)}"
     event = f"{fault_label(scene, incident)} {age}"
     return [f"{event} · {position}" if numbers else event, event, age], "warn"
@@ -257,6 +263,10 @@ class _Entry(NamedTuple):
     state: StageState
 
 
+def _is_manual(entry: _Entry) -> bool:
+    return isinstance(entry.stage, RecoveryStage) and entry.stage.state == "manual"
+
+
 def _with_measured(entries: list[_Entry], recovery: NodeRecovery) -> list[_Entry]:
     """Return the entries merged with the recovery stages that were measured on an external system."""
     by_name = {e.stage.name: e for e in entries if isinstance(e.stage, IncidentStage)}
@@ -273,7 +283,7 @@ def _with_measured(entries: list[_Entry], recovery: NodeRecovery) -> list[_Entry
 def _measured_figure(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...], str]:
     took, amount = measured_duration(scene, stage), stage_progress(stage)
     if stage.state == "manual":
-        return (amount or "not automatic", "manual"), ROLES[stage.state]
+        return (amount or MANUAL, "manual"), ROLES[stage.state]
     variants = (f"{took}, {amount}" if took and amount else "", took, amount)
     if stage.state == "running":
         variants = (amount, amount.removesuffix(f" {stage.unit}"), took)
@@ -301,15 +311,23 @@ def _paint_strip(
     current = current_stage(stages)
     if recovery is not None:
         entries = _with_measured(entries, recovery)
+        if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
+            entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
         current = max((i for i, e in enumerate(entries) if e.state == "running"), default=current)
     titles, states = tuple(e.title for e in entries), tuple(e.state for e in entries)
     if "running" not in states and "finished" in states:  # Keep the progress so far in view.
         current = max(index for index, state in enumerate(states) if state == "finished")
-    cells = _strip_layout(titles, states, current, box.width)
+    # A manual stage hasn't started, but it has a mark and must stay in view.
+    marked = tuple[StageState, ...]("running" if _is_manual(e) else e.state for e in entries)
+    cells = _strip_layout(titles, marked, current, box.width)
     gap = " "
-    if len(cells) < len(entries):
+    is_cramped = recovery is not None and any(
+        marked[cell.number] != "later" and cell.width < len(titles[cell.number]) + 4
+        for cell in cells
+    )
+    if len(cells) < len(entries) or is_cramped:
         short = tuple(entry.short for entry in entries)
-        roomy = _strip_layout(short, states, current, box.width)
+        roomy = _strip_layout(short, marked, current, box.width)
         if len(roomy) == len(entries):
             titles, cells = short, roomy
         elif tight := _tight_layout(short, box.width):

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame
-from tui.draw.panel import fit
+from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
 from tui.status.masters import architecture_of
 from tui.view.text_width import text_width
 
 GAP: Final = 2
 _SOURCE_MIN: Final = 6
-"""Columns below which the source isn't shortened. They keep the port of an address."""
+"""Columns below which the name of a source isn't truncated."""
 
 
 class SourceLabel(NamedTuple):
@@ -21,6 +21,8 @@ class SourceLabel(NamedTuple):
     role: str
     is_filter: bool = False
     is_sample: bool = False
+    short_forms: tuple[str, ...] = ()
+    """Alternatives to `text`, longest first."""
 
 
 def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
@@ -30,9 +32,10 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     first, *others = scene.source.split(",")
     more = f" +{len(others)}" if others else ""
     room = max(8, width // 3 - len(more))
+    forms = _address_forms(first)
     if len(first) > room:
-        first = first.rpartition("://")[2]
-    labels = [SourceLabel(f"{fit(first, room)}{more}", "title")]
+        first = first_fitting([first.rpartition("://")[2], *forms], room) or fit(first, room)
+    labels = [SourceLabel(f"{first}{more}", "title", short_forms=forms)]
     if (architecture := architecture_of(scene.view)) != "masterless":
         labels.append(SourceLabel(architecture, "crown"))
     if scene.view.sample is not None:
@@ -44,11 +47,23 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     return labels
 
 
+def _address_forms(source: str) -> tuple[str, ...]:
+    """Return shorter names for an address, longest first. Return none for another kind of source."""
+    scheme, _, rest = source.rpartition("://")
+    address = rest.partition("?")[0]
+    host, _, port = address.rpartition("@")[2].rpartition(":")
+    if not port.isdigit():
+        return (address, scheme) if scheme else ()
+    return tuple(
+        filter(None, (f"{host}:{port}", scheme and f"{scheme}:{port}", scheme, f":{port}"))
+    )
+
+
 def fit_labels(labels: Sequence[SourceLabel], room: int) -> list[SourceLabel]:
     """Return the labels that fit in `room` columns. Later labels take priority.
 
-    The first label names the data source. It is truncated from the left, and omitted only if that
-    is not enough.
+    The first label names the data source. If it doesn't fit, it is replaced with a short form, or
+    omitted. An address is never truncated, because the rest could look like another address.
     """
     source, *others = labels
     fitting: list[SourceLabel] = []
@@ -56,9 +71,11 @@ def fit_labels(labels: Sequence[SourceLabel], room: int) -> list[SourceLabel]:
         if labels_width([label, *fitting]) <= room:
             fitting.insert(0, label)
     columns = room - labels_width(fitting) - GAP
-    if len(source.text) > columns >= _SOURCE_MIN:
-        source = source._replace(text=f"…{source.text[1 - columns :]}")
-    return [source, *fitting] if len(source.text) <= columns else fitting
+    forms = [source.text, *source.short_forms]
+    if not source.short_forms and columns >= _SOURCE_MIN:
+        forms.append(f"…{source.text[1 - columns :]}")
+    text = first_fitting(forms, columns)
+    return [source._replace(text=text), *fitting] if text else fitting
 
 
 def labels_width(labels: Sequence[SourceLabel]) -> int:
@@ -68,7 +85,7 @@ def labels_width(labels: Sequence[SourceLabel]) -> int:
 
 def paint_labels(frame: Frame, x: int, y: int, labels: Sequence[SourceLabel], bg: str = "") -> int:
     """Draw the labels, and return the column after the last gap."""
-    for text, role, is_filter, _ in labels:
+    for text, role, is_filter, *_ in labels:
         if is_filter:
             frame.hit(x, y, len(text), 1, Button("filter"))
         x = frame.text(x, y, text, role, bg="frozen.bg" if is_filter else bg) + GAP

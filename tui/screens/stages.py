@@ -158,6 +158,8 @@ def shown_incident(scene: Scene) -> Incident | None:
     if not candidates:
         return None
     latest = candidates[-1]
+    if not ongoing and any(each.began > latest.ended for each in scene.view.observed.recoveries):
+        return None  # A later recovery is shown, whose node was never marked as dead.
     if ongoing or latest.fault != "partition":
         return latest
     return max(reversed(with_same_cause(scene, latest)), key=lambda each: each.ended)
@@ -211,7 +213,7 @@ def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
     else:
         advised = with_advice(scene.view, incident)
         stages = [advised.stage(name) for name in names]
-        if incident.fault == "partition":
+        if incident.fault == "partition" or engine_info(scene.view) is not None:
             stages = [
                 _dead_across_split(scene, incident, s) if s.name == "dead" else s for s in stages
             ]

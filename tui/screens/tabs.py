@@ -14,6 +14,8 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame, Hit
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from tui.status.external_systems import reports
+from tui.view.model import ClusterView
 
 BAR: Final = "bar.bg"
 ALL_TABS_WIDTH: Final = 120
@@ -38,33 +40,45 @@ def tabs_width(tabs: tuple[Tab, ...]) -> int:
     return sum(tab.width for tab in tabs)
 
 
+def rooms_title(view: ClusterView) -> str:
+    """Return the title of tab 8. An external system has no rooms, so the tab shows other data."""
+    if reports(view, "rooms"):
+        return SCREEN_TITLES["rooms"]
+    return "Processes" if view.observed.processes else "Nodes"
+
+
+def screen_titles(view: ClusterView) -> dict[ScreenName, str]:
+    """Return the title of each screen for the given cluster."""
+    return {**SCREEN_TITLES, "rooms": rooms_title(view)}
+
+
 @lru_cache(maxsize=64)
-def choose_tabs(screen: ScreenName, width: int, room: int) -> tuple[Tab, ...]:
+def choose_tabs(screen: ScreenName, width: int, room: int, rooms: str) -> tuple[Tab, ...]:
     """Return the most complete row of tabs that fits in `room` columns. `width` is the width of the
-    whole terminal.
+    whole terminal, and `rooms` is the title of tab 8.
     """
-    named = tuple(
-        Tab(TAB_DIGITS[name], SCREEN_TITLES[name], name, name == screen) for name in _TABS
-    )
+    titles: dict[ScreenName, str] = {**SCREEN_TITLES, "rooms": rooms}
+    named = tuple(Tab(TAB_DIGITS[name], titles[name], name, name == screen) for name in _TABS)
     rows: list[tuple[Tab, ...]] = []
     if width >= ALL_TABS_WIDTH and screen in TAB_DIGITS:
         rows += [(Tab("", "masterless", "home", is_open=False), *named), named]
     elif width >= ALL_TABS_WIDTH:
         rows.append((Tab("", SCREEN_TITLES[screen], screen, is_open=True), *named))
     for count in range(_NAMED_MAX, -1, -1):
-        shared = _shared(screen, _TABS[count:])
+        shared = _shared(screen, titles[screen], _TABS[count:])
         rows.append((*named[:count], shared))
         if not shared.is_open:
+            rows.append((*named[:count], shared._replace(title="…")))
             rows.append((*named[:count], shared._replace(digit="", title="…")))
     return next((row for row in rows if tabs_width(row) <= room), rows[-1])
 
 
-def _shared(screen: ScreenName, hidden: tuple[ScreenName, ...]) -> Tab:
+def _shared(screen: ScreenName, title: str, hidden: tuple[ScreenName, ...]) -> Tab:
     if screen in hidden:
         following = hidden[(hidden.index(screen) + 1) % len(hidden)]
-        return Tab(TAB_DIGITS[screen], f"{SCREEN_TITLES[screen]}…", following, is_open=True)
+        return Tab(TAB_DIGITS[screen], f"{title}…", following, is_open=True)
     if screen not in TAB_DIGITS:
-        return Tab("", f"{SCREEN_TITLES[screen]}…", hidden[0], is_open=True)
+        return Tab("", f"{title}…", hidden[0], is_open=True)
     digits = f"{TAB_DIGITS[hidden[0]]}-{TAB_DIGITS[hidden[-1]]}"
     return Tab(digits, "More…", hidden[0], is_open=False)
 

@@ -11,6 +11,8 @@ from tui.scene import Scene
 from tui.screens.glossary import current_value
 from tui.screens.layout import body_box
 from tui.screens.sheet import centered, labelled, paint_sheet, paragraph
+from tui.status.external_systems import engine_info
+from tui.status.observed import count_of, ring_name, shown_ring
 from tui.terms import TERM_NAMES, Term, look_up, not_found
 
 _WIDTH_MAX: Final = 88
@@ -50,8 +52,21 @@ def _term_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
         "Screen": f"{TAB_DIGITS[term.screen]} {SCREEN_TITLES[term.screen]}" if term.screen else "",
         "Manual": f"{PROGRAM} help {term.page}" if term.page else "",
     }
+    if (engine := engine_info(scene.view)) is not None:  # The other details describe masterless.
+        details = {f"In {engine.engine}": _ring_values(scene, term), "Now": details["Now"]}
     lines: list[StyledText] = [*paragraph(term.definition, width), []]
     for label, text in details.items():
         if text:
             lines += labelled(label, text, _LABEL_WIDTH, width, "muted")
     return lines
+
+
+def _ring_values(scene: Scene, term: Term) -> str:
+    """Describe the replication of the shown named ring, if the term concerns replication."""
+    ring = shown_ring(scene.view, scene.now, scene.ring)
+    if ring is None or term.name not in ("quorum", "replica", "replication factor", "ring"):
+        return ""
+    layout, terms = ring.layout, ring.layout.terms
+    name = f"{terms.ring} {ring_name(scene.view, ring, scene.ring)}"
+    text = f"Each {terms.range} of {name} has {count_of(layout.replicas, terms.replica)}"
+    return f"{text}, and {terms.quorum} needs {layout.quorum}." if layout.quorum else f"{text}."

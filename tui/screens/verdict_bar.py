@@ -31,7 +31,7 @@ def _look(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
             return glyphs.yes, "good", "good.bg"
         case "STARTING" | "RECOVERING":
             return glyphs.joining, "joining", "bar.bg"
-        case "DEGRADED":
+        case "DEGRADED" | "NO QUORUM":
             return glyphs.suspect, "warn", "warn.bg"
         case "NO DATA" | "UNVERIFIED":
             return glyphs.silent, "warn", "warn.bg"

@@ -10,7 +10,7 @@ from tui.view.model import ClusterView
 
 ClusterState = Literal[
     "HEALTHY", "STARTING", "RECOVERING", "DEGRADED", "NETWORK SPLIT", "SPLIT BRAIN", "UNAVAILABLE",
-    "DATA LOSS", "NO DATA", "UNVERIFIED",
+    "DATA LOSS", "NO DATA", "UNVERIFIED", "NO QUORUM", "DATA AT RISK",
 ]  # fmt: skip
 
 _CRITICAL_STATES: Final[dict[ClusterState, tuple[str, ...]]] = {
@@ -18,6 +18,7 @@ _CRITICAL_STATES: Final[dict[ClusterState, tuple[str, ...]]] = {
     "SPLIT BRAIN": ("several-masters/all-write",),
     "NETWORK SPLIT": (
         "split", "split-sides", "several-failed/cut-off", "several-failed/split", "links-cut/partition",
+        "links-missing/not-connected",
     ),
     "UNAVAILABLE": (
         "queries-refused", "writes-refused", "too-few-owners", "master-missing/irreplaceable",
@@ -26,6 +27,12 @@ _CRITICAL_STATES: Final[dict[ClusterState, tuple[str, ...]]] = {
     ),
 }  # fmt: skip
 """The codes, or codes with a subcode, that imply each state. The first state that applies wins."""
+_REPORTED_STATES: Final[dict[str, ClusterState]] = {
+    "data-lost": "DATA AT RISK", "data-diverges": "DATA AT RISK", "too-few-owners": "NO QUORUM",
+}  # fmt: skip
+"""The state for each code of an adapter's alarm, if no critical state applies. An adapter reports
+`too-few-owners` only if requests still succeed without a quorum.
+"""
 _RETURNING: Final = ("node-returning", "node-back", "several-failed/all-back")
 
 
@@ -36,11 +43,21 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
     if "nobody-reports" in present:
         launched = any(node.process in ("starting", "running") for node in view.nodes.values())
         return "STARTING" if launched and assessment.tone == "plain" else "NO DATA"
-    if assessment.tone in ("plain", "good"):
-        return "STARTING" if assessment.tone == "plain" else "HEALTHY"
+    if assessment.tone == "plain":
+        return "STARTING"
+    if assessment.tone == "good":
+        stages = (stage for each in view.observed.recoveries for stage in each.stages)
+        return "RECOVERING" if any(stage.state == "running" for stage in stages) else "HEALTHY"
+    reported = [finding for finding in view.troubles if finding.alarm]
+    codes = {finding.code for finding in reported}
     for state, keys in _CRITICAL_STATES.items():
-        if present.intersection(keys):
+        if present.difference(codes & _REPORTED_STATES.keys()).intersection(keys):
             return state
+    for code, state in _REPORTED_STATES.items():
+        if code in codes:
+            return state
+    if reported and reported[0].subcode == "catching-up":
+        return "RECOVERING"
     if assessment.line[0].code == "check-skipped" and not assessment.findings[0].alarm:
         return "UNVERIFIED"
     returning = present.intersection(_RETURNING) and not assessment.gone

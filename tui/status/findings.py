@@ -19,7 +19,7 @@ from tui.status.causes import CAUSES
 from tui.status.checks import MEMBER_STATES, nodes_with_different_table, run_checks
 from tui.status.coverage import gone, partitions_by_replica_count
 from tui.status.event_log import clock_text
-from tui.status.external_systems import JOIN_DATA, engine_info
+from tui.status.external_systems import JOIN_DATA, diverged_data, engine_info
 from tui.status.incident_text import accusations, audit_was_early
 from tui.status.masters import architecture_of
 from tui.status.observed import skipped_text
@@ -38,6 +38,8 @@ from tui.view.model import ClusterView, Memo
 
 LOST_US: Final = 10_000_000
 """Microseconds for which the verdict mentions facts that the dashboard missed."""
+_IMPORTANT_NOTICES: Final = ("began-empty", "owns-nothing", "uneven-ownership")
+"""Codes of the notices that the full verdict includes even if the status line has no room."""
 
 
 class Assessment(Struct, frozen=True):
@@ -225,7 +227,7 @@ def _extra_findings(case: VerdictContext) -> list[Finding]:
     explains the command's exit status.
     """
     view, judged = case.view, case.judged
-    extra = [t for t in view.troubles if t.alarm or t.code == "began-empty"]
+    extra = [t for t in view.troubles if t.alarm or t.code in _IMPORTANT_NOTICES]
     if not judged.observers or view.sample is not None:
         return extra
     own = [finding for finding in case.alarms if finding not in view.troubles]
@@ -265,10 +267,9 @@ def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
         statement("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
         for condition, action in reconnect_steps
     ]
-    for finding in view.troubles:
-        if finding.code == "data-diverges" and finding.detail:
-            text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
-            steps.append(statement("remedy", text, subcode="join-data", nodes=finding.nodes))
+    for finding in diverged_data(view):
+        text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
+        steps.append(statement("remedy", text, subcode="join-data", nodes=finding.nodes))
     return steps
 
 

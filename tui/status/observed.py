@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId, natural_order
+from cluster.membership.members import MemberState, NodeId, natural_order
 from cluster.observed import (
     GroupOpinion,
     NamedProcess,
@@ -19,7 +19,7 @@ from cluster.observed import (
     RingLayout,
     SkippedCheck,
 )
-from tui.status.agreement import agreement
+from tui.status.agreement import Agreement, agreement
 from tui.status.coverage import serves
 from tui.view.format import counted, joined
 from tui.view.key_hashes import KEY_HASHES
@@ -88,7 +88,7 @@ class Extent(NamedTuple):
 class RingAvailability(NamedTuple):
     """The availability of a ring's ranges, based on how many owners of each range are up.
 
-    During a network partition, the counts come from the side with the best availability.
+    During a network split, the counts describe the clients of one side.
     """
 
     live: tuple[int, ...]
@@ -101,7 +101,9 @@ class RingAvailability(NamedTuple):
     unserved: Extent
     """The ranges without a live owner."""
     down: frozenset[NodeId]
-    """The members that aren't serving."""
+    """The members that aren't serving, or that `side` can't reach."""
+    side: tuple[NodeId, ...] = ()
+    """The side of a network split that the counts describe. Empty if the cluster isn't split."""
 
 
 def range_level(layout: RingLayout, index: int, live: int) -> int:
@@ -113,24 +115,55 @@ def range_level(layout: RingLayout, index: int, live: int) -> int:
     return 2 if live < max(1, layout.quorum) else int(live < len(layout.owners[index]))
 
 
-def availability(view: ClusterView, now: int, layout: RingLayout) -> RingAvailability:
+def availability(
+    view: ClusterView, now: int, layout: RingLayout, seen_from: NodeId | None = None
+) -> RingAvailability:
     """Return the availability of a ring's ranges.
 
     An owner that isn't a node of the cluster is considered down. However, if none of the ring's
-    members are nodes of the cluster, all owners are considered up.
+    members are nodes of the cluster, all owners are considered up. During a network split, the
+    result describes the side of the node `seen_from`, or by default the worst side.
     """
     members, judged = frozenset(layout.members), agreement(view, now)
     if members.isdisjoint(view.nodes):
-        return _availability(layout, (members,))
-    sides = tuple(frozenset(side) for side in judged.parted)
-    up = frozenset(name for name, node in view.nodes.items() if serves(node, judged))
-    return _availability(layout, sides or (up,))
+        return _availability(layout, members, ())
+    idle = out_of_service(view)
+    sides = [side for side in judged.parted if not members.isdisjoint(side)]
+    if not sides:
+        up = frozenset(name for name, node in view.nodes.items() if serves(node, judged))
+        return _availability(layout, up - idle, ())
+    chosen = [side for side in sides if seen_from in side] or sides
+    states = (_availability(layout, _reached(view, judged, side) - idle, side) for side in chosen)
+    return max(states, key=lambda state: (state.unserved.fraction, state.critical.fraction))
 
 
-@lru_cache(maxsize=128)
-def _availability(layout: RingLayout, sides: tuple[frozenset[NodeId], ...]) -> RingAvailability:
-    indexes = [{i for i, name in enumerate(layout.members) if name in side} for side in sides]
-    counts = {o: max(len(side.intersection(o)) for side in indexes) for o in set(layout.owners)}
+def out_of_service(view: ClusterView) -> frozenset[NodeId]:
+    """Return the running nodes whose replicas serve no requests, as in maintenance mode."""
+    return frozenset(name for finding in view.troubles for name in finding.out_of_service)
+
+
+def _reached(view: ClusterView, judged: Agreement, side: tuple[NodeId, ...]) -> frozenset[NodeId]:
+    """Return the nodes that one side of a split can reach.
+
+    A node that is slow to respond to polls belongs to no side. It counts as reachable if a node of
+    this side considers it alive.
+    """
+    slow = (
+        name
+        for observer in side
+        for name, belief in view.nodes[observer].beliefs.items()
+        if belief.state is MemberState.ALIVE and name not in judged.observers
+    )
+    known = (view.nodes[name] for name in slow if name in view.nodes)
+    return frozenset((*side, *(n.name for n in known if not n.mute and n.process != "gone")))
+
+
+@lru_cache(maxsize=256)
+def _availability(
+    layout: RingLayout, up: frozenset[NodeId], side: tuple[NodeId, ...]
+) -> RingAvailability:
+    indexes = {index for index, name in enumerate(layout.members) if name in up}
+    counts = {owners: len(indexes.intersection(owners)) for owners in set(layout.owners)}
     live, lengths = tuple(counts[owners] for owners in layout.owners), range_lengths(layout)
     levels = [range_level(layout, index, count) for index, count in enumerate(live)]
 
@@ -138,33 +171,58 @@ def _availability(layout: RingLayout, sides: tuple[frozenset[NodeId], ...]) -> R
         chosen = [length for length, value in zip(lengths, values, strict=True) if value == wanted]
         return Extent(len(chosen), sum(chosen) / ring_size(layout))
 
-    down = frozenset(layout.members).difference(*sides)
+    down = frozenset(layout.members) - up
     return RingAvailability(
-        live, extent(levels, 0), extent(levels, 1), extent(levels, 2), extent(live, 0), down
+        live, extent(levels, 0), extent(levels, 1), extent(levels, 2), extent(live, 0), down, side
     )
+
+
+def _is_internal(name: str) -> bool:
+    """Return whether a ring holds the system's own data, such as `_users` or `system_auth`."""
+    return name.startswith(("_", "system_"))
+
+
+def _wanted_names(view: ClusterView, name: str) -> list[str]:
+    """Return `name`, followed by the names of the rings that the alarms concern."""
+    return [name, *(each for finding in view.troubles if finding.alarm for each in finding.rings)]
 
 
 def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
     """Return the ring with the given name, or None if there are no rings.
 
-    If no ring has that name, return the ring with the most severe problem.
+    If no ring has that name, return the ring that the first alarm concerns, or otherwise the ring
+    with the most severe problem.
     """
     rings = view.observed.rings
     if len(rings) < 2:
         return rings[0] if rings else None
 
-    def severity(ring: ObservedRing) -> tuple[float, bool, bool, bool]:
+    def severity(ring: ObservedRing) -> tuple[bool, bool, bool, float, bool, bool, bool]:
         state = availability(view, now, ring.layout)
-        is_internal = ring.names[-1].startswith("_")  # For example, CouchDB's `_users`.
-        return state.critical.fraction, not ring.agreed, state.degraded.ranges > 0, not is_internal
+        fails, has_user_data = state.critical.ranges > 0, not all(map(_is_internal, ring.names))
+        return (
+            state.unserved.ranges > 0, fails, fails and has_user_data, state.critical.fraction,
+            not ring.agreed, state.degraded.ranges > 0, has_user_data,
+        )  # fmt: skip
 
-    return next((ring for ring in rings if name in ring.names), None) or max(rings, key=severity)
+    named = (ring for each in _wanted_names(view, name) for ring in rings if each in ring.names)
+    return next(named, None) or max(rings, key=severity)
+
+
+def ring_name(view: ClusterView, ring: ObservedRing, name: str = "") -> str:
+    """Return the name that represents a set of rings with equal layouts.
+
+    The first choice is `name`, the second a ring that an alarm concerns, and the third a ring with
+    user data.
+    """
+    wanted = (each for each in _wanted_names(view, name) if each in ring.names)
+    return next(wanted, "") or min(ring.names, key=_is_internal)
 
 
 def adjacent_ring(view: ClusterView, now: int, name: str, step: int) -> str:
     """Return the name of the ring after or before the shown ring."""
     rings, ring = view.observed.rings, shown_ring(view, now, name)
-    return rings[(rings.index(ring) + step) % len(rings)].names[0] if ring is not None else ""
+    return ring_name(view, rings[(rings.index(ring) + step) % len(rings)]) if ring else ""
 
 
 class KeyPlacement(NamedTuple):

@@ -207,6 +207,13 @@ def cut_name(name: str, room: int, tail: int | None = None) -> str:
     return f"{clip(name, kept - tail)}…{clip_end(name, tail)}"
 
 
+def _last_octets(name: str, count: int) -> str:
+    """Return the end of an IPv4 address, such as ".11". Return any other name unchanged."""
+    octets = name.split(".")
+    is_address = len(octets) == 4 and all(octet.isdigit() for octet in octets)
+    return "." + ".".join(octets[-count:]) if is_address else name
+
+
 def short_names(names: Iterable[str], room: int) -> dict[str, str]:
     """Shorten names such as NAME@HOST, HOST:PORT or HOST.DOMAIN to at most `room` columns.
 
@@ -221,6 +228,7 @@ def short_names(names: Iterable[str], room: int) -> dict[str, str]:
         [name if name[:1].isdigit() else name.partition(".")[0] for name in full_names],
         [name.rpartition("@")[2] for name in full_names],
         [name if "@" in name else name.rpartition(":")[2] for name in full_names],
+        *([_last_octets(name, count) for name in full_names] for count in (1, 2)),
         [cut_name(name.partition("@")[0], room) for name in full_names],
         [cut_name(name, room) for name in full_names],
         [cut_name(name.partition("@")[0], room, room - 2) for name in full_names],

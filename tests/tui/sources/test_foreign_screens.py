@@ -24,8 +24,6 @@ from tui.scene import Scene
 from tui.screens import flow, home, key, matrix, node, plots, recovery, ring, rooms
 from tui.sources.poll_facts import PollDiffer
 from tui.status.external_systems import (
-    missing_metrics_text,
-    polling_precision_text,
     reports,
     unavailable_reason,
 )
@@ -37,9 +35,9 @@ Paint = Callable[[Scene, int, int], Frame]
 SENTENCES: dict[str, tuple[Paint, str]] = {
     "ring": (ring.paint, "Serf has no ring"),
     "flow": (flow.paint, "Serf doesn't report its messages."),
-    "rooms": (rooms.paint, "Serf doesn't report rooms."),
+    "rooms": (rooms.paint, "as each node reports itself"),
     "plots": (plots.paint, "Serf doesn't report latencies."),
-    "key": (key.paint, "Serf doesn't report individual keys"),
+    "key": (key.paint, "Serf has no ring"),
 }
 
 
@@ -102,20 +100,11 @@ def test_reported_metric_is_not_listed_as_missing() -> None:
 
 
 @pytest.mark.wording
-def test_notes_about_missing_and_sampled_figures() -> None:
-    engine = replace(TELLING, tells=("keys", "ring", "messages"))
-    assert (
-        missing_metrics_text(engine) == "Serf doesn't report operations, latencies, hints or rooms."
-    )
-    assert polling_precision_text(engine) == "polled every 0.25 s: times ± 0.25 s"
-
-
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_screen_shows_the_polling_precision(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene_of(14, killed_s=3, back_s=8), *size)
     said = text(frame)
-    assert "polled every 0.25 s: times ± 0.25 s" in said
+    assert "poll interval of 0.25 s" in said
     assert "< 0.25 s" in said
     assert " 0 ms" not in said, "nobody knows that"
     assert_golden_body(f"foreign-recovery-{size[0]}x{size[1]}", frame)

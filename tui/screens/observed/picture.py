@@ -6,12 +6,13 @@ without a quorum is always visible.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
 from cluster.membership.members import NodeId
 from cluster.observed import ObservedRing, RingLayout
-from tui.draw.cluster_drawing import KEY_MARK, Arrow, Drawing, Pin, draw_cluster
+from tui.draw.cluster_drawing import KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import NodeBox, Tag
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
@@ -38,19 +39,27 @@ from tui.status.observed import (
     agreement_text,
     availability,
     count_of,
+    format_range,
+    out_of_service,
     percent,
     place_key,
     plural,
     range_bounds,
     range_level,
+    ring_name,
     shown_ring,
 )
 from tui.status.placement import Health
 from tui.view.format import short_number, size
-from tui.view.ring_ranges import owners_of, ring_size, sample_ranges, shares
+from tui.view.key_hashes import key_problem
+from tui.view.ring_ranges import owners_of, range_lengths, ring_size, sample_ranges, shares
 
 PARTS: Final = 256
 _ARROWS_MAX: Final = 4
+_SEPARATED_MAX: Final = 32
+"""Maximum number of ranges for which the band shows their boundaries."""
+_NAMED_MAX: Final = 16
+"""Maximum number of ranges for which the band of the Ring tab names the owners."""
 
 
 def paint_cluster_panel(
@@ -108,7 +117,8 @@ def marked_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
         first, last = range_bounds(layout, index)
         middle = last - (last - first) % ring_size(layout) // 2
         return KeyPlacement(middle, index, owners_of(layout, index))
-    return place_key(layout, scene.followed_key) if scene.followed_key else None
+    key = scene.followed_key
+    return place_key(layout, key) if key and not key_problem(layout.hash_function, key) else None
 
 
 @lru_cache(maxsize=32)
@@ -124,6 +134,24 @@ def part_health(layout: RingLayout, live: tuple[int, ...], parts: int) -> tuple[
     return tuple(health)
 
 
+def shown_availability(scene: Scene, layout: RingLayout) -> RingAvailability:
+    """Return the availability of a ring. In a split, selecting a node selects its side."""
+    return availability(scene.view, scene.now, layout, scene.selected)
+
+
+def short_list(scene: Scene, names: Sequence[NodeId], separator: str = " ") -> str:
+    """Join the shortest labels of some nodes, for a diagram or a table."""
+    labels = node_labels(tuple(dict.fromkeys((*scene.view.nodes, *names))), 6)
+    return separator.join(labels[name] for name in names)
+
+
+def side_text(scene: Scene, side: tuple[NodeId, ...]) -> str:
+    """Return a phrase such as "via c3, c4" for one side of a split, or "" for no side."""
+    if len(side) > 3:
+        return f"via {len(side)} nodes"
+    return f"via {short_list(scene, side, ', ')}" if side else ""
+
+
 def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> tuple[list[str], str]:
     """Return the status texts of a ring, longest first, and their colour role.
 
@@ -133,15 +161,18 @@ def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> tu
     glyphs, terms = SETS[scene.glyphs], ring.layout.terms
     if not ring.layout.ends:
         return [f"no {plural(terms.range)}"], "warn"
+    side = side_text(scene, state.side)
     if state.critical.ranges:
-        share = f"{glyphs.dead} {percent(state.critical.fraction)}"
-        word = f"below {terms.quorum}" if state.critical != state.unserved else "unavailable"
-        return [f"{share} {word}", share], "bad"
+        worst = state.unserved if state.unserved.ranges else state.critical
+        share = f"{glyphs.dead} {percent(worst.fraction)}"
+        text = f"{share} unavailable" if state.unserved.ranges else f"{share} below {terms.quorum}"
+        return [f"{text} {side}".rstrip(), f"{share} {side}" if side else text, share], "bad"
     if not ring.agreed:
         return [f"{glyphs.differs} {agreement_text(ring)}", f"{glyphs.differs} differs"], "warn"
     if state.degraded.ranges:
         share = f"{glyphs.suspect} {percent(state.degraded.fraction)}"
-        return [f"{share} degraded", share], "warn"
+        text = f"{share} with {plural(terms.replica)} down"
+        return [f"{text} {side}".rstrip(), text, f"{share} lacks a {terms.replica}", share], "warn"
     return [f"{glyphs.yes} {agreement_text(ring)}", f"{glyphs.yes} agreed"], "good"
 
 
@@ -155,14 +186,14 @@ def paint_named_ring(
 ) -> None:
     """Draw a named ring in a panel. Each node shows the share of the ring that it owns."""
     layout = ring.layout
-    state = availability(scene.view, scene.now, layout)
+    state = shown_availability(scene, layout)
     status, role = ring_status(scene, ring, state)
     room = box.width - len(status[-1]) - 13
     more = f" +{ring.count - 1:,}" if ring.count > 1 else ""
-    name = fit(scene.ring if scene.ring in ring.names else ring.names[0], max(4, room - len(more)))
+    name = fit(ring_name(scene.view, ring, scene.ring), max(4, room - len(more)))
     kind = layout.terms.ring[:1].upper() + layout.terms.ring[1:]
     title = (
-        first_fitting([f"{kind} {name}{more}"], box.width - len(status[0]) - 10) or f"{name}{more}"
+        first_fitting([f"{kind} {name}{more}"], box.width - len(status[0]) - 11) or f"{name}{more}"
     )
     subtitle = count_of(len(layout.ends), layout.terms.range)
     if len(title) + len(subtitle) + len(status[0]) + 14 > box.width:
@@ -191,11 +222,14 @@ def _drawing(
     nodes, owned, marked = ring_state(scene), shares(layout), marked_range(scene, layout)
     labels = node_labels(tuple(nodes.states), max(6, box.width // 7))
     boxes = node_boxes(scene, nodes, labels, None, numbered=False)
+    idle = out_of_service(scene.view)
 
     def described(node: NodeBox) -> NodeBox:
         if with_shares:
             share = percent(owned.get(NodeId(node.name), 0.0))
             node = node._replace(label=f"{node.label} {share}")
+        if node.name in idle and node.condition == "up":
+            node = node._replace(condition="doubtful")
         if marked is not None and node.name in marked.owners and node.condition != "down":
             node = node._replace(tags=(Tag(KEY_MARK, (layout.terms.replica,), "accent"),))
         return node
@@ -205,7 +239,7 @@ def _drawing(
     pin = None
     if marked is not None:
         turn = (marked.position - layout.lowest) / ring_size(layout) % 1.0
-        texts = (f"{layout.terms.range} {marked.range}", str(marked.range))
+        texts = (range_label(layout, marked.range), str(marked.range))
         if scene.partition is None:
             texts = tuple(shorten(scene.followed_key, n) for n in (max(9, box.width // 4), 9))
         pin = Pin(turn, texts)
@@ -216,7 +250,38 @@ def _drawing(
         arrows=arrows,
         glyphs=scene.glyphs,
         colour=scene.colour,
+        gaps=tuple(start for start, _ in _range_turns(layout)),
+        ranges=() if with_shares else _named_ranges(scene, layout, box),
     )
+
+
+def range_label(layout: RingLayout, index: int) -> str:
+    """Return the name of a range: its bounds if they are hexadecimal, and otherwise its number."""
+    return format_range(layout, index) if layout.hex_digits else f"{layout.terms.range} {index}"
+
+
+@lru_cache(maxsize=8)
+def _range_turns(layout: RingLayout) -> tuple[tuple[float, float], ...]:
+    """Return the start and the end of each range, as fractions of the full circle.
+
+    The result is empty if a range is so small that the gaps around it would hide it.
+    """
+    positions, lengths = ring_size(layout), range_lengths(layout)
+    if len(lengths) < 2 or min(lengths) * _SEPARATED_MAX < positions:
+        return ()
+    ends = ((end + 1 - layout.lowest) / positions for end in layout.ends)
+    return tuple((end - n / positions, end) for end, n in zip(ends, lengths, strict=True))
+
+
+def _named_ranges(scene: Scene, layout: RingLayout, box: Box) -> tuple[Range, ...]:
+    """Return the ranges with the names of their owners, if the band has room for all names."""
+    turns = _range_turns(layout)
+    if len(turns) > min(_NAMED_MAX, box.height // 2):
+        return ()
+    names = [short_list(scene, owners_of(layout, index)) for index in range(len(turns))]
+    if max(map(len, names), default=0) > box.width // 5:
+        return ()
+    return tuple(Range(*turn, name) for turn, name in zip(turns, names, strict=True))
 
 
 @lru_cache(maxsize=8)
@@ -237,6 +302,8 @@ def _legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[S
     if len(rings) > 1:
         key = [("v ", "accent")] if scene.takes_keys else []
         entries.append([*key, (f"{rings.index(ring) + 1} of {len(rings)}", "muted")])
+    if state.side:
+        entries.append([(f"for requests {side_text(scene, state.side)}", "warn")])
     arcs, _ = partition_arcs(tuple(Health), None, _is_shaped(scene))
     critical = f"no {terms.quorum}" if ring.layout.quorum else f"no {terms.replica} up"
     texts = (f"all {plural(terms.replica)} up", f"{terms.replica} down", critical)

@@ -10,9 +10,11 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.events import paint_events_panel
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
 from tui.screens.parts import matches_filter
 from tui.screens.stages import RECENT_US
+from tui.screens.wrapping import wrap
 from tui.status.external_systems import engine_info
 from tui.status.observed import stage_progress
 from tui.view.format import counted, duration
@@ -20,6 +22,8 @@ from tui.view.format import counted, duration
 ROLES: Final[dict[StageState, str]] = {
     "waiting": "muted", "running": "warn", "done": "good", "manual": "accent",
 }  # fmt: skip
+MANUAL: Final = "manual step"
+"""The label of a stage that needs an operator."""
 _SIDE_BY_SIDE: Final = 100
 _SAME_TIME_US: Final = 500_000
 
@@ -55,7 +59,8 @@ def merged_stages(
     for stage in recovery.stages:
         # A stage that starts with the node's return can be polled just before the return is.
         is_later = stage.state == "waiting" or 0 < returned <= stage.started_at + _SAME_TIME_US
-        (after if is_later and stage.started_at != recovery.began else before).append(stage)
+        is_later = is_later and stage.started_at != recovery.began
+        (after if is_later or stage.after_return else before).append(stage)
     return [*stages[:back], *before, stages[back], *after, *stages[back + 1 :]]
 
 
@@ -80,8 +85,14 @@ def paint_measured(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery)
     If the node ran named processes, also show where those processes restarted.
     """
     if not recovery.moves:
-        stages, moves = box.split_top(box.height)
-    elif box.width >= _SIDE_BY_SIDE:
+        width = max(1, box.width - 4)
+        details = (wrap(text, width, break_on_hyphens=False) for text, _ in _details(recovery))
+        rows = len(recovery.stages) + 4 + sum(map(len, details))
+        stages, events = box.split_top(rows if box.height >= rows + 4 else box.height)
+        _paint_stages(frame, scene, stages, recovery)
+        paint_events_panel(frame, scene, events)
+        return
+    if box.width >= _SIDE_BY_SIDE:
         stages, moves = box.split_left(box.width * 2 // 5)
     else:
         stages, moves = box.split_top(len(recovery.stages) + 3)
@@ -90,16 +101,21 @@ def paint_measured(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery)
 
 
 def _paint_stages(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
-    inner = paint_panel(frame, box, "Measured", subtitle=f"after the failure of {recovery.subject}")
-    stages, automatic = recovery.stages, {"manual": "not automatic", "waiting": "waiting"}
+    inner = paint_panel(frame, box, "Measured", subtitle=f"recovery of {recovery.subject}")
+    stages = sorted(recovery.stages, key=lambda s: s.after_return or s.state == "waiting")
+    automatic = {"manual": MANUAL, "waiting": "waiting"}
     paint_table(frame, inner, [
         Column("  stage", [(f"{measured_mark(scene, s):1} {s.label}", ROLES[s.state]) for s in stages]),
         Column("time", [(automatic.get(s.state) or measured_duration(scene, s), "") for s in stages]),
         Column("amount", [(stage_progress(stage), "") for stage in stages]),
     ])  # fmt: skip
-    by_urgency = sorted(stages, key=lambda stage: stage.state == "done")
-    details = [(f"{s.label}: {s.detail}", "muted") for s in by_urgency if s.detail]
-    paint_paragraphs(frame, inner.split_top(len(stages) + 2)[1], details)
+    paint_paragraphs(frame, inner.split_top(len(stages) + 2)[1], _details(recovery))
+
+
+def _details(recovery: NodeRecovery) -> list[Cell]:
+    """Return the description of each stage, with the finished stages last."""
+    by_urgency = sorted(recovery.stages, key=lambda stage: stage.state == "done")
+    return [(f"{stage.label}: {stage.detail}", "muted") for stage in by_urgency if stage.detail]
 
 
 def _paint_moves(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:

@@ -10,20 +10,32 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.observed.picture import marked_range, paint_named_ring, ring_status
+from tui.screens.observed.picture import (
+    marked_range,
+    paint_named_ring,
+    range_label,
+    ring_status,
+    shown_availability,
+    side_text,
+)
+from tui.screens.observed.ranges import paint_ranges_panel, range_role
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
 from tui.screens.parts import visible_names
 from tui.screens.ring_state import node_labels, ring_state, shorten
+from tui.screens.wrapping import wrap
 from tui.status.observed import (
+    RingAvailability,
     agreement_text,
-    availability,
     count_of,
+    format_position,
+    format_range,
+    out_of_service,
     percent,
     plural,
-    range_bounds,
+    ring_name,
 )
 from tui.view.format import counted, joined
-from tui.view.key_hashes import KEY_HASHES
+from tui.view.key_hashes import KEY_HASHES, key_problem
 from tui.view.ring_ranges import (
     differing_fraction,
     owners_of,
@@ -37,7 +49,9 @@ from tui.view.ring_ranges import (
 _TWO_COLUMNS: Final = 72
 _STRIP_MIN: Final = 12
 """Columns from which the unrolled ring is drawn beside the table of owners."""
-_LOOKUP_ROWS: Final = 7
+LOOKUP_ROWS: Final = 7
+_LIST_ROWS: Final = 6
+"""Rows that a panel needs to list three rings or ranges."""
 
 
 def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> None:
@@ -49,9 +63,17 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
         return
     picture, side = top.split_left(min(body.width * 19 // 40, 2 * top.height + 12))
     paint_named_ring(frame, scene, picture, ring, None)
-    lookup, rings = side.split_top(_LOOKUP_ROWS if side.height >= _LOOKUP_ROWS + 4 else side.height)
-    _paint_lookup(frame, scene, lookup, ring.layout)
+    lookup, rings = side.split_top(LOOKUP_ROWS if side.height >= LOOKUP_ROWS + 4 else side.height)
+    needed = len(scene.view.observed.rings) + 3
+    has_lookup = bool(scene.followed_key) or scene.partition is not None
+    if rings.height < min(needed, _LIST_ROWS) and not has_lookup:
+        lookup, rings = side.split_top(4)
+    notes = [wrap(text, max(1, side.width - 4), break_on_hyphens=False) for text, _ in _notes(ring)]
+    needed += sum(map(len, notes)) + bool(notes)
+    rings, ranges = rings.split_top(needed if rings.height >= needed + _LIST_ROWS else rings.height)
+    paint_lookup(frame, scene, lookup, ring.layout)
     _paint_ring_list(frame, scene, rings, ring)
+    paint_ranges_panel(frame, scene, ranges, ring.layout)
 
 
 def _table_names(ring: ObservedRing) -> list[NodeId]:
@@ -85,14 +107,15 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     if not names or inner.height < 2:
         return
     owned, counts = shares(layout), range_counts(layout)
-    down = availability(scene.view, scene.now, layout).down
+    state = shown_availability(scene, layout)
+    down = state.down
     labels = node_labels(tuple(everyone), max(12, inner.width // 4))
     x = paint_table(frame, inner, [
         Column("member", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
         Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
-        Column("state", [_state(scene, name, is_down=name in down) for name in names]),
-        Column("its view", [_view(scene, ring, name) for name in names]),
+        Column("state", [_state(scene, name, state) for name in names]),
+        Column("its own ring", [_view(scene, ring, name) for name in names]),
     ])  # fmt: skip
     for y, name in enumerate(names, start=inner.y + 1):
         if name in scene.view.nodes:
@@ -102,10 +125,14 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         _paint_strip(frame, scene, strip, layout, names, down)
 
 
-def _state(scene: Scene, name: NodeId, *, is_down: bool) -> Cell:
-    state = ring_state(scene).states.get(name)
+def _state(scene: Scene, name: NodeId, ring: RingAvailability) -> Cell:
+    state, is_down = ring_state(scene).states.get(name), name in ring.down
     if state is None:
         return ("not a member", "bad") if is_down else ("", "")
+    if name in out_of_service(scene.view):
+        return f"{SETS[scene.glyphs].suspect} not serving", "warn"
+    if is_down and ring.side and state.word == "alive":
+        return f"{SETS[scene.glyphs].suspect} other side", "warn"
     role = "bad" if is_down else "muted" if state.word == "alive" else "warn"
     return f"{state.glyph(scene.glyphs)} {state.said}", role
 
@@ -118,7 +145,7 @@ def _view(scene: Scene, ring: ObservedRing, name: NodeId) -> Cell:
     if opinion is None:
         return "not reported" if name in scene.view.nodes else "", "faint"
     if opinion is ring.opinions[0]:
-        return "as drawn", "muted"
+        return "same", "muted"
     fraction = differing_fraction(ring.layout, opinion.layout)
     what = f"{percent(fraction)} differs" if fraction else "same owners"
     return f"{SETS[scene.glyphs].differs} {what}", "warn"
@@ -133,7 +160,14 @@ def _paint_strip(
     down: frozenset[NodeId],
 ) -> None:
     glyphs, marked = SETS[scene.glyphs], marked_range(scene, layout)
-    heading = first_fitting(["the ring unrolled, sampled", "sampled"], box.width)
+    heading = first_fitting(
+        [
+            "owned parts, from the start to the end of the ring",
+            "owned parts of the ring",
+            "owned parts",
+        ],
+        box.width,
+    )
     frame.text(box.x, box.y, heading, "muted")
     for x, index in enumerate(sample_ranges(layout, box.width), start=box.x):
         owners = owners_of(layout, index)
@@ -148,12 +182,21 @@ def _paint_strip(
                 frame.text(x, y, glyphs.bar, "selection" if name == scene.selected else "band")
 
 
-def _paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
+def _followed_key_problem(scene: Scene, layout: RingLayout) -> str:
+    return scene.followed_key and key_problem(layout.hash_function, scene.followed_key)
+
+
+def paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
+    """Draw the position and the owners of the followed key or of the selected range."""
     terms, function = layout.terms, KEY_HASHES.get(layout.hash_function)
     offer = ["/ find a key", "/ key"] if function is not None and scene.takes_keys else []
     title = first_fitting([f"Where does a {terms.key} live?", "Key"], box.width - 4)
     inner = paint_panel(frame, box, title, status=offer)
     marked = marked_range(scene, layout)
+    if marked is None and (problem := _followed_key_problem(scene, layout)):
+        key = shorten(scene.followed_key, max(8, inner.width - 2))
+        paint_paragraphs(frame, inner, [(f"◆ {key}", "accent"), (f"Invalid: {problem}.", "warn")])
+        return
     if marked is None:
         text = f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
         if function is not None:
@@ -164,25 +207,24 @@ def _paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> N
         rule = quorum[:1].upper() + quorum[1:] if layout.quorum else ""
         paint_paragraphs(frame, inner, [(text, "muted"), (rule, "muted")])
         return
-    state = availability(scene.view, scene.now, layout)
-    first, last = range_bounds(layout, marked.range)
+    state = shown_availability(scene, layout)
     share = percent(range_lengths(layout)[marked.range] / ring_size(layout), 1)
     live = state.live[marked.range]
-    owners = ", ".join(f"{n} (down)" if n in state.down else n for n in marked.owners) or "none"
-    summary = f"{live} of {len(marked.owners)} up"
+    labels = node_labels((*layout.members,), max(6, inner.width // max(1, layout.replicas) - 8))
+    absent = " (unreachable)" if state.side else " (down)"
+    owners = ", ".join(labels[n] + absent * (n in state.down) for n in marked.owners) or "none"
+    summary = f"{live} of {len(marked.owners)} up {side_text(scene, state.side)}".rstrip()
     summary += f"; {terms.quorum} needs {layout.quorum}" if layout.quorum else ""
-    role = (
-        "bad" if live < max(1, layout.quorum) else "warn" if live < len(marked.owners) else "good"
-    )
     lines: list[Cell] = []
     if scene.partition is None and function is not None:
         key = shorten(scene.followed_key, max(8, inner.width // 3))
-        lines.append((f"◆ {key} ─▶ {function.label} {marked.position}", "accent"))
+        position = format_position(layout, marked.position)
+        lines.append((f"◆ {key} ─▶ {function.label} {position}", "accent"))
     lines += [
-        (f"{terms.range} {marked.range}, {share} of the ring", ""),
+        (f"{range_label(layout, marked.range)}, {share} of the ring", ""),
         (f"{plural(terms.replica)}: {owners}", "title"),
-        (summary, role),
-        (f"from {first} to {last}", "muted"),
+        (summary, range_role(layout, marked.range, live)),
+        ("" if layout.hex_digits else f"from {format_range(layout, marked.range)}", "muted"),
     ]
     paint_paragraphs(frame, inner, lines)
 
@@ -202,13 +244,11 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, shown: ObservedRing) 
         status=["v next ring", "v"] if len(rings) > 1 and scene.takes_keys else [],
         legend=[[(f"{omitted:,} not listed", "muted")]] if omitted else [],
     )
-    states = [
-        ring_status(scene, ring, availability(scene.view, scene.now, ring.layout))
-        for ring in listed
-    ]
+    states = [ring_status(scene, ring, shown_availability(scene, ring.layout)) for ring in listed]
 
     def name(ring: ObservedRing) -> Cell:
-        text = ring.names[0] + (f" +{ring.count - 1:,}" if ring.count > 1 else "")
+        text = ring_name(scene.view, ring, scene.ring)
+        text += f" +{ring.count - 1:,}" if ring.count > 1 else ""
         here = SETS[scene.glyphs].here
         return (f"{here} {text}", "selection") if ring is shown else (f"  {text}", "")
 

@@ -107,7 +107,7 @@ def said(frame: Frame) -> list[str]:
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene(), *size)
-    assert any("times ± 0.25 s" in line and "no suspect state" in line for line in said(frame))
+    assert any("poll interval of 0.25 s" in line for line in said(frame))
     assert not any("Suspect" in line for line in said(frame))
     assert_golden_body(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
 

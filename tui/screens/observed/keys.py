@@ -1,0 +1,74 @@
+"""The Keys tab of an external system that doesn't list its keys."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.observed import ObservedRing
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.observed.nodes import paint_overview_panels
+from tui.screens.observed.picture import paint_named_ring, shown_availability, side_text
+from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_role
+from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_lookup
+from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
+from tui.screens.ring_state import shorten
+from tui.status.external_systems import unavailable_reason
+from tui.status.observed import place_key, plural, ring_name, shown_ring
+from tui.view.key_hashes import key_problem
+
+_TWO_COLUMNS: Final = 100
+
+
+def paint_keys_screen(frame: Frame, scene: Scene, body: Box) -> None:
+    """Draw the owners of the followed key in each named ring, or say why there are none."""
+    ring = shown_ring(scene.view, scene.now, scene.ring)
+    if ring is None:
+        message, rest = body.split_top(3 if body.width >= _TWO_COLUMNS else 4)
+        reason = unavailable_reason(scene.view, "ring") or unavailable_reason(scene.view, "copies")
+        paint_paragraphs(frame, paint_panel(frame, message, "Keys"), [(reason, "muted")])
+        paint_overview_panels(frame, scene, rest)
+        return
+    if body.width >= _TWO_COLUMNS:
+        body, picture = body.split_left(body.width - min(body.width * 9 // 20, 2 * body.height + 4))
+        paint_named_ring(frame, scene, picture, ring, "ring")
+    lookup, rest = body.split_top(LOOKUP_ROWS)
+    paint_lookup(frame, scene, lookup, ring.layout)
+    rings = scene.view.observed.rings
+    if scene.followed_key and len(rings) > 1:
+        rows = len(rings) + 3
+        owners, rest = rest.split_top(rows if rest.height >= rows + 5 else rest.height)
+        _paint_owners(frame, scene, owners, rings)
+    paint_ranges_panel(frame, scene, rest, ring.layout)
+
+
+def _paint_owners(frame: Frame, scene: Scene, box: Box, rings: tuple[ObservedRing, ...]) -> None:
+    terms, shown = rings[0].layout.terms, rings[: max(0, box.height - 3)]
+    hidden = scene.view.observed.ring_total - sum(ring.count for ring in shown)
+    title = f"{shorten(scene.followed_key, max(8, box.width // 3))} in each {terms.ring}"
+    inner = paint_panel(
+        frame, box, title, legend=[[(f"{hidden:,} not listed", "muted")]] * (hidden > 0)
+    )
+    if shown:
+        headings = terms.ring, plural(terms.replica), "up"
+        columns = zip(*(_row(scene, ring) for ring in shown), strict=True)
+        paint_table(
+            frame, inner, [Column(h, cells) for h, cells in zip(headings, columns, strict=True)]
+        )
+
+
+def _row(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
+    name = ring_name(scene.view, ring, scene.ring) + f" +{ring.count - 1:,}" * (ring.count > 1)
+    placed, state = (
+        place_key(ring.layout, scene.followed_key),
+        shown_availability(scene, ring.layout),
+    )
+    if key_problem(ring.layout.hash_function, scene.followed_key):
+        return (name, "title"), (f"invalid {ring.layout.terms.key}", "warn"), ("", "")
+    if placed is None:
+        return (name, "title"), ("unknown", "faint"), ("", "")
+    live = state.live[placed.range]
+    up = f"{live} of {len(placed.owners)} {side_text(scene, state.side)}".rstrip()
+    owners = owners_text(scene, placed.owners, state.down)
+    return (name, "title"), (owners, ""), (up, range_role(ring.layout, placed.range, live))

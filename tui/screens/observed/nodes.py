@@ -1,0 +1,60 @@
+"""The Nodes tab of an external system: a table that compares the figures of all nodes."""
+
+from __future__ import annotations
+
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.events import paint_events_panel
+from tui.screens.node_data import engine_fields
+from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.observed.table import Column, paint_table
+from tui.screens.parts import filtered_nodes, visible_names
+from tui.screens.ring_state import node_labels
+from tui.status.agreement import is_live
+from tui.status.coverage import node_states
+
+
+def paint_nodes_screen(frame: Frame, scene: Scene, body: Box) -> None:
+    rows = len(scene.view.nodes) + 3
+    table, rest = body.split_top(rows if body.height >= rows + 5 else body.height)
+    _paint_figures(frame, scene, table)
+    paint_overview_panels(frame, scene, rest)
+
+
+def paint_overview_panels(frame: Frame, scene: Scene, box: Box) -> None:
+    """Fill spare space with the cluster picture and the latest events."""
+    picture, events = box.split_left(min(box.width // 2, 2 * box.height + 4) * (box.height >= 11))
+    paint_cluster_panel(frame, scene, picture)
+    paint_events_panel(frame, scene, events)
+
+
+def _paint_figures(frame: Frame, scene: Scene, box: Box) -> None:
+    everyone = [node.name for node in filtered_nodes(scene)]
+    rows = max(1, box.height - 3)
+    names = visible_names(everyone, scene.selected, rows + (len(everyone) > rows + 1))[:rows]
+    hidden = len(everyone) - len(names)
+    inner = paint_panel(
+        frame,
+        box,
+        "Nodes",
+        subtitle="as each node reports itself",
+        status=["enter shows all details"] * scene.takes_keys,
+        legend=[[(f"{hidden:,} more", "muted")]] * (hidden > 0),
+    )
+    if not names:
+        return
+    nodes, states = [scene.view.nodes[name] for name in names], node_states(scene.view, scene.now)
+    labels = node_labels(tuple(scene.view.nodes), max(6, inner.width // 5))
+    figures = [{field.label: field.value for field in engine_fields(node)} for node in nodes]
+    roles = ["" if is_live(node, scene.now) else "faint" for node in nodes]
+    paint_table(frame, inner, [
+        Column("node", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
+        Column("state", [(f"{states[n].glyph(scene.glyphs)} {states[n].said}", states[n].role) for n in names]),
+        *(
+            Column(label, [(row.get(label, ""), role) for row, role in zip(figures, roles, strict=True)])
+            for label in dict.fromkeys(label for row in figures for label in row)
+        ),
+    ], shrink=False)  # fmt: skip
+    for y, name in enumerate(names, inner.y + 1):
+        frame.hit(inner.x, y, inner.width, 1, name)

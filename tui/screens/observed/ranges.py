@@ -1,0 +1,107 @@
+"""Tables of the ranges of named rings: all ranges of one ring, and the ranges of one node."""
+
+from __future__ import annotations
+
+from cluster.membership.members import NodeId
+from cluster.observed import RingLayout
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.observed.picture import marked_range, short_list, shown_availability, side_text
+from tui.screens.observed.table import Cell, Column, paint_table
+from tui.status.observed import (
+    format_position,
+    format_range,
+    percent,
+    plural,
+    range_level,
+    ring_name,
+)
+from tui.status.statements import capitalized
+from tui.view.ring_ranges import (
+    owners_of,
+    range_counts,
+    range_lengths,
+    ring_size,
+    sample_ranges,
+    shares,
+)
+
+
+def range_role(layout: RingLayout, index: int, live: int) -> str:
+    """Return the colour role of a range that has `live` owners up."""
+    return ("good", "warn", "bad")[range_level(layout, index, live)]
+
+
+def owners_text(scene: Scene, owners: tuple[NodeId, ...], down: frozenset[NodeId]) -> str:
+    """List the owners of a range, with a cross before each owner that is down."""
+    cross = SETS[scene.glyphs].dead
+    return "  ".join(cross * (n in down) + short_list(scene, [n]) for n in owners) or "none"
+
+
+def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
+    """Draw one row per range. If not all ranges fit, start at the marked or the worst range."""
+    if box.height < 4:
+        return
+    state, marked = shown_availability(scene, layout), marked_range(scene, layout)
+    count, rows, terms = len(layout.ends), box.height - 3, layout.terms
+    focus = (
+        marked.range if marked is not None else state.live.index(min(state.live)) if count else 0
+    )
+    start = max(0, min(focus - rows // 2, count - rows))
+    shown = range(start, min(count, start + rows))
+    inner = paint_panel(
+        frame,
+        box,
+        capitalized(plural(terms.range)),
+        status=[side_text(scene, state.side)],
+        legend=[[(f"{count - len(shown):,} more", "muted")]] * (len(shown) < count),
+    )
+    lengths = range_lengths(layout)
+
+    def name(index: int) -> Cell:
+        text = format_position(layout, layout.ends[index])
+        text = format_range(layout, index) if layout.hex_digits else text
+        is_marked = marked is not None and index == marked.range
+        return (f"{SETS[scene.glyphs].here} {text}", "accent") if is_marked else (f"  {text}", "")
+
+    def live(index: int) -> Cell:
+        text = f"{state.live[index]} of {len(layout.owners[index])}"
+        return text, range_role(layout, index, state.live[index])
+
+    columns = [
+        Column("  range" if layout.hex_digits else "  last position", [*map(name, shown)]),
+        Column(plural(terms.replica), [(owners_text(scene, owners_of(layout, i), state.down), "") for i in shown]),
+        Column("up", [*map(live, shown)]),
+        Column("share", [(percent(lengths[i] / ring_size(layout), 1), "muted") for i in shown], True),
+    ]  # fmt: skip
+    if shown:
+        paint_table(frame, inner, columns, shrink=False)
+
+
+def paint_node_rings_panel(frame: Frame, scene: Scene, box: Box, name: NodeId) -> None:
+    """Draw one row per ring, with the part of the ring that a node owns."""
+    rings = scene.view.observed.rings
+    shown, terms = rings[: max(0, box.height - 3)], rings[0].layout.terms
+    hidden = scene.view.observed.ring_total - sum(ring.count for ring in shown)
+    legend = [[(f"{hidden:,} not listed", "muted")]] * (hidden > 0)
+    inner = paint_panel(frame, box, "Ownership", tab="ring", legend=legend)
+    if not shown:
+        return
+    titles = [ring_name(scene.view, r) + f" +{r.count - 1:,}" * (r.count > 1) for r in shown]
+    layouts = [ring.layout for ring in shown]
+    x = paint_table(frame, inner, [
+        Column(terms.ring, [(title, "title") for title in titles]),
+        Column("owns", [(percent(shares(each).get(name, 0.0), 1), "") for each in layouts], True),
+        Column(plural(terms.range), [(f"{range_counts(each).get(name, 0):,} of {len(each.ends):,}", "") for each in layouts], True),
+    ])  # fmt: skip
+    if (width := inner.right - x) < 12:
+        return
+    frame.text(x, inner.y, "owned parts", "muted")
+    for y, layout in enumerate(layouts, inner.y + 1):
+        for column, index in enumerate(sample_ranges(layout, width), x):
+            is_owner = name in owners_of(layout, index)
+            frame.text(
+                column, y, *((SETS[scene.glyphs].bar, "band") if is_owner else ("·", "border"))
+            )
