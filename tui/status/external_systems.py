@@ -39,6 +39,16 @@ UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
     "uptime": "{} doesn't report its uptime.",
     "round trips": "{} doesn't report round-trip times.",
 }
+HOME_METRICS: Final[tuple[ReportedFigure, ...]] = (
+    "ring",
+    "keys",
+    "messages",
+    "operations",
+    "latencies",
+    "hints",
+    "rooms",
+)
+"""The metrics that the home screen shows if the cluster reports them."""
 
 
 def engine_info(view: ClusterView) -> EngineInfo | None:
@@ -75,6 +85,30 @@ def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
     if what == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."
     return UNAVAILABLE_REASONS[what].format(engine.engine)
+
+
+def missing_metrics_text(engine: EngineInfo, view: ClusterView | None = None) -> str:
+    """Return a sentence that lists the home screen's unavailable metrics, or an empty string if
+    there are none.
+    """
+    observed = (view or ClusterView()).observed
+    equivalents = {
+        "ring": observed.rings,
+        "messages": observed.links,
+        "hints": any(link.hints for link in observed.links),
+        "rooms": observed.processes,
+    }
+    missing = [m for m in HOME_METRICS if m not in engine.tells and not equivalents.get(m)]
+    if not missing:
+        return ""
+    *first, last = missing
+    return f"{engine.engine} doesn't report {', '.join(first) + ' or ' if first else ''}{last}."
+
+
+def polling_precision_text(engine: EngineInfo) -> str:
+    """Describe the polling interval, which limits the precision of timestamps."""
+    interval = f"{engine.every_us / 1e6:g} s"
+    return f"polled every {interval}: times ± {interval}"
 
 
 def trouble_text(trouble: Finding, age: str = "") -> str:
