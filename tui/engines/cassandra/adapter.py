@@ -6,7 +6,8 @@
 
 `client` reads one node through a `connection`, and `replies` has its statements. `liveness` finds
 the node's opinion of its peers, and `placement` computes each keyspace's ring from the tokens.
-`availability`, `health` and `recovery` turn the reports of all nodes into findings and stages.
+`availability`, `health` and `streams` turn the reports of all nodes into findings, and `recovery`
+turns the reports into stages.
 """
 
 from __future__ import annotations
@@ -26,17 +27,20 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient
 from tui.engines.cassandra.connection import Access
+from tui.engines.cassandra.liveness import CONFIRM_US, Estimator
 from tui.engines.cassandra.placement import Factors, TokenOwner, place
-from tui.engines.cassandra.recovery import recovery_stages
-from tui.engines.cassandra.replies import DEPARTED, NodeReport, micros
+from tui.engines.cassandra.recovery import Recovery
+from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, micros
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
-from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.engines.poll import NO_ADDRESS, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import joined, size
 
 PORT: Final = 9042
+FIRST_REPORT_US: Final = CONFIRM_US + 1_000_000
+"""Microseconds for which the first report waits for estimates."""
 RECOVERY_NOTES: Final = (
     ("once the network heals", "the nodes reconnect and deliver their hints automatically"),
 )
@@ -56,17 +60,18 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         super().__init__(addresses)
         self.terms = TERMS._replace(tls=access.tls is not None)
         self._access = access
+        self._estimator = Estimator()
+        self._recovery = Recovery()
         self._state: ClusterState | None = None
-        self._departed: set[NodeId] = set()
-        """Former members. A replaced node disappears from gossip without the status LEFT."""
+        self._addresses: dict[NodeId, Address] = {}
+        """The client address of each current or former member. A replaced node disappears from
+        gossip without the status LEFT.
+        """
+        self._first_reply_at = 0
+        self._has_reported = False
 
     def connect(self, endpoint: Endpoint[NodeReport]) -> CassandraClient:
-        return CassandraClient(
-            endpoint.address, self._access, endpoint.report_change, self._responds
-        )
-
-    def _responds(self, name: NodeId) -> bool:
-        return self._state is None or name not in self._state.errors
+        return CassandraClient(endpoint.address, self._access, endpoint.report_change)
 
     def identify(self, reply: NodeReport) -> str:
         return reply.name
@@ -88,12 +93,19 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         return reply.topology, reply.down, members
 
     def describe(self, reply: NodeReport) -> PolledNode:
-        left = self._departed | {n for n, row in reply.gossip.items() if row.status in DEPARTED}
-        opinions = dict.fromkeys(left, PolledState(MemberState.LEFT))
-        for name, verdict in reply.verdicts.items():
-            row = reply.gossip.get(name)
-            state = MemberState.ALIVE if verdict.up else MemberState.DEAD
-            opinions[name] = PolledState(state, row.client_address if row else Address(""))
+        state = self._state
+        reply = state.reports.get(reply.name, reply) if state else reply
+        left = {name for name, row in reply.gossip.items() if row.status in DEPARTED}
+        left |= self._addresses.keys() - state.members if state else set()
+        states = dict.fromkeys(left, MemberState.LEFT)
+        states |= {name: _member_state(verdict) for name, verdict in reply.verdicts.items()}
+        opinions = {
+            n: PolledState(s, self._addresses.get(n, NO_ADDRESS)) for n, s in states.items()
+        }
+        # A node tries to deliver hints until it marks a crashed peer as down, and doesn't list a
+        # file during an attempt. These hints would appear to be delivered.
+        failed = state.errors.keys() if state else ()
+        hints = {n: r for n, r in reply.hints.items() if r.status == "DOWN" or n not in failed}
         own = reply.gossip.get(reply.name)
         return PolledNode(
             name=reply.name,
@@ -109,43 +121,72 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
                 if row.active_connections and name != reply.name
             },
             hints=tuple(
-                HintCount(name, row.files, micros(row.oldest)) for name, row in reply.hints.items()
+                HintCount(name, row.files, micros(row.oldest)) for name, row in hints.items()
             ),
         )
 
     def check(
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Iterator[CandidateFinding]:
-        previous, state = self._state, ClusterState(replies, errors, clock.now())
-        self._state = state
-        self._departed = (
-            self._departed | (previous.members if previous else set())
-        ) - state.members
+        state = self._state
+        if state is None:
+            return
         yield from availability.check(state)
         yield from health.check(state)
-        # A joining node has no open client port.
-        others = {name: error for name, error in errors.items() if name not in state.joining}
-        yield from super().check(replies, others)
+        yield from self._recovery.findings(state)
+        # A joining node has no open client port, and `availability` reports hung owners.
+        covered = {*state.joining, *availability.unresponsive_owners(state, "timeout")}
+        yield from super().check(replies, {n: e for n, e in errors.items() if n not in covered})
+
+    def _update_state(self) -> ClusterState | None:
+        """Combine the latest results of all nodes. Return None if no node responds."""
+        endpoints, at = self.poller.endpoints, clock.now()
+        replies = {e.reply.name: e.reply for e in endpoints if e.reply and e.error is None}
+        errors = {
+            name: e.error for e in endpoints if e.error and (name := self.name_of(e)) not in replies
+        }
+        if not replies:
+            return None
+        state = self._state = ClusterState(self._estimator.update(replies, errors, at), errors, at)
+        for reply in replies.values():
+            if not reply.verdicts.keys() <= self._addresses.keys():
+                self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
+        self._addresses |= {name: reply.address for name, reply in replies.items()}
+        self._recovery.update(state)
+        return state
 
     async def report(self, responded: Sequence[Endpoint[NodeReport]], every_us: int) -> Poll:
-        poll = await super().report(responded, every_us)
-        state = self._state
-        if state is None or self.failure is not None:
-            return poll
+        state = self._update_state()
+        if state is None:
+            return await super().report(responded, every_us)
         # The first response includes a login, which can take seconds on a busy node.
         is_waiting = any(
             e.pending and e.reply is None and not e.failures and e.id not in state.down
             for e in self.poller.endpoints
         )
+        if not self._has_reported:
+            # An earlier failure would otherwise appear to happen while the nodes are being polled.
+            self._first_reply_at = self._first_reply_at or state.at
+            if state.has_pending_estimate and state.at - self._first_reply_at < FIRST_REPORT_US:
+                return Poll(state.at, every_us, {}, unsettled=True, measures=True)
+            self._has_reported = True
+            responded = [e for e in self.poller.endpoints if e.error is None]
+        poll = await super().report(responded, every_us)
         # Gossip takes seconds, so a one-shot command needs the longer time limit of a measurement.
         measures = poll.unsettled or state.has_pending_estimate or is_waiting
         return replace(
             poll,
             unsettled=measures,
             measures=measures,
-            recovery=tuple(recovery_stages(state)),
+            recovery=tuple(self._recovery.stages(state)),
             skipped_checks=tuple(health.skipped_checks(state)),
         )
+
+
+def _member_state(verdict: Verdict) -> MemberState:
+    if verdict.up:
+        return MemberState.ALIVE
+    return MemberState.SUSPECT if verdict.suspected else MemberState.DEAD
 
 
 @lru_cache(maxsize=16)
@@ -161,12 +202,15 @@ def _extras(reply: NodeReport) -> Iterator[tuple[str, str]]:
     """Yield the Cassandra-specific rows of a node's details."""
     for node in reply.topology.owners:
         if node.name == reply.name:
-            yield "location", f"{node.dc}, {node.rack}"
+            yield "location", f"{node.dc}/{node.rack}"
     if own := reply.gossip.get(reply.name):
         yield "ring state", own.status.lower()
         yield "schema", (own.schema or "")[:8]
         if own.load and own.load.replace(".", "").replace("E", "").isdecimal():
             yield "data size", size(float(own.load))
+    for node in reply.topology.owners:
+        if node.name == reply.name and node.tokens:
+            yield "tokens", f"{len(node.tokens):,}"
     if estimated := sorted(name for name in reply.down if reply.verdicts[name].estimated):
         yield "estimated down", joined(estimated)
     yield "version", reply.topology.version

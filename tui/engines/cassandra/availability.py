@@ -6,14 +6,16 @@ result depends on the coordinator, so the ranges are checked for each distinct v
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, lacking
+from tui.engines.cassandra.replies import STOPPED
 from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent, subject
 from tui.engines.checks import quorum_of
+from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
 from tui.view.format import counted, joined
 
@@ -21,6 +23,27 @@ DISAGREEMENT_US: Final = 3_000_000
 """Microseconds for which nodes may disagree, because each one runs its own failure detector."""
 ESTIMATE_NOTE: Final = "estimated from gossip"
 NETWORK_STEP: Final = "restore the network connection to the storage port"
+SHORT_STEP_MAX: Final = 60
+"""Number of characters that fit in the dashboard's line for the next step."""
+STARTUP_US: Final = 300_000_000
+"""Microseconds after its start during which a node might not have opened its client port yet."""
+
+
+class Revival(NamedTuple):
+    """An action that brings a node back."""
+
+    verb: str
+    """The words that precede the node's name in an instruction."""
+    stage: str
+    """The label of the recovery stage."""
+
+
+START: Final = Revival("start", "Start the node")
+RESTART: Final = Revival("restart", "Restart the node")
+RESUME: Final = Revival("resume or restart", "Resume the node")
+START_OR_RECONNECT: Final = Revival("start or reconnect", "Start the node")
+RECONNECT: Final = Revival(f"{NETWORK_STEP} of", "Reconnect")
+AWAIT_REPLACEMENT: Final = Revival("wait for the replacement of", "Stream data")
 
 
 class Shortage(NamedTuple):
@@ -38,23 +61,41 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
     views: dict[frozenset[NodeId], list[NodeId]] = {}
     for name, report in state.reports.items():
         views.setdefault(report.down | state.down, []).append(name)
-    explained: set[NodeId] = set()
-    number = 0
-    for down, coordinators in sorted(views.items(), key=lambda entry: -len(entry[1])):
+    undersized = list(_shortages(state, frozenset()))
+    permanent = {(s.dc, s.group.names) for s in undersized}
+    outages: list[tuple[list[Shortage], frozenset[NodeId], list[NodeId]]] = []
+    for down, coordinators in views.items():
+        by_dc: dict[str, list[Shortage]] = {}
         for shortage in _shortages(state, down):
-            finding = _quorum_finding(state, shortage, down, coordinators if len(views) > 1 else [])
-            explained.update(finding.nodes)
-            yield CandidateFinding(finding, 0 if down <= state.down else DISAGREEMENT_US, number)
-            number += 1
+            if (shortage.dc, shortage.group.names) not in permanent:
+                by_dc.setdefault(shortage.dc, []).append(shortage)
+        through = coordinators if len(views) > 1 else []
+        outages += [(sorted(found, key=_severity), down, through) for found in by_dc.values()]
+    explained: set[NodeId] = set()
+    for number, (shortages, down, through) in enumerate(
+        sorted(outages, key=lambda o: _severity(o[0][0]))
+    ):
+        finding = _quorum_finding(state, shortages, down, through)
+        explained.update(finding.nodes)
+        lasts_us = 0 if down <= state.down else DISAGREEMENT_US
+        yield CandidateFinding(finding, lasts_us, number, passes=True)
+    for number, finding in enumerate(_check_factors(state, undersized)):
+        yield CandidateFinding(finding, about=-1 - number)
     if dead := ordered(state.down.intersection(state.owners) - explained):
-        yield CandidateFinding(_dead_owner_finding(state, dead, clients_fail=bool(number)))
+        yield CandidateFinding(_dead_owner_finding(state, dead, clients_fail=bool(outages)))
     yield from _check_disagreement(state)
+    yield from _check_client_ports(state)
+
+
+def _severity(shortage: Shortage) -> tuple[bool, bool, float]:
+    """Return a key that sorts the worst effect on applications first."""
+    return shortage.group.is_auth, shortage.dc != ANY_DC, -shortage.ranges.share
 
 
 def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortage]:
     live = state.owners.keys() - down
     for group in state.groups:
-        levels = [("QUORUM", ANY_DC, group.layout.replicas)]
+        levels = [("QUORUM", ANY_DC, sum(factor for _, factor in group.factors))]
         if len(group.factors) > 1:
             levels += [("LOCAL_QUORUM", dc, factor) for dc, factor in group.factors]
         for level, dc, factor in levels:
@@ -64,29 +105,69 @@ def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortag
                 yield Shortage(level, dc, group, ranges)
 
 
-def _quorum_finding(
-    state: ClusterState, shortage: Shortage, down: frozenset[NodeId], coordinators: list[NodeId]
-) -> Finding:
-    level, dc, group, ranges = shortage
-    names = ordered([n for n in ranges.nodes & down if dc in (ANY_DC, state.owners[n].dc)])
-    short = f"{level} fails for {percent(ranges.share)} of {group.label}{f' in {dc}' if dc else ''}"
-    if not names:
-        factors = ", ".join(f"{n} in {name}" if name else str(n) for name, n in group.factors)
-        return Finding(
-            "queries-refused", short, f"there are too few nodes for the replication factor ({factors})",
+def _check_factors(state: ClusterState, undersized: Sequence[Shortage]) -> Iterator[Finding]:
+    """Report the keyspaces whose replication factor exceeds the number of nodes. That is an alarm
+    only if a quorum is impossible.
+    """
+    for group in state.groups:
+        sizes = {
+            dc: sum(dc in (ANY_DC, n.dc) for n in state.owners.values()) for dc, _ in group.factors
+        }
+        excess = [
+            f"{factor}{f' in {dc}' if dc else ''}, with {counted(sizes[dc], 'node')}"
+            for dc, factor in group.factors
+            if factor > sizes[dc]
+        ]
+        if not excess:
+            continue
+        worst = next((shortage for shortage in undersized if shortage.group is group), None)
+        scope = f" in {worst.dc}" if worst and worst.dc else ""
+        yield Finding(
+            "queries-refused" if worst else "replicas-reduced",
+            f"{worst.level if worst else 'Consistency level ALL'} fails for {group.label}{scope}",
+            f"the replication factor is {' and '.join(excess)}", alarm=worst is not None,
             next_step="add nodes, or correct the replication with ALTER KEYSPACE",
-            subcode="too-few-nodes",
+            short_step="add nodes, or run ALTER KEYSPACE", subcode="too-few-nodes", rings=group.names,
         )  # fmt: skip
-    impact = f"{short} through {joined(coordinators, 3)}" if coordinators else short
-    if not dc and (lost := lacking(group.layout, state.owners.keys() - down, 1).share):
-        impact += f", and {percent(lost)} has no live replica"
+
+
+def _quorum_finding(
+    state: ClusterState,
+    shortages: Sequence[Shortage],
+    down: frozenset[NodeId],
+    coordinators: list[NodeId],
+) -> Finding:
+    """Describe the keyspaces for which one consistency level fails. The first one is the worst."""
+    level, dc, group, ranges = shortages[0]
+    involved = frozenset[NodeId]().union(*(shortage.ranges.nodes for shortage in shortages))
+    names = ordered([n for n in involved & down if dc in (ANY_DC, state.owners[n].dc)])
+    rings = tuple(name for shortage in shortages for name in shortage.group.names)
+    others = [shortage for shortage in shortages[1:] if not shortage.group.is_auth]
+    more = sum(len(shortage.group.names) for shortage in others)
+    scope = f" in {dc}" if dc else ""
+    scope += f" through {joined(coordinators, 2)}" if coordinators else ""
+    start = f"{level} fails{scope} for {percent(ranges.share)} of"
+    impact = f"{start} {group.label}"
+    if more == 1:
+        impact += f" and {percent(others[0].ranges.share)} of {others[0].group.names[0]}"
+    elif more:
+        impact += f" and parts of {more:,} more"
+    more += len(group.names) - 1
+    short = f"{start} {group.names[0]} and {more:,} more" if more else f"{start} {group.label}"
     stopped = [name for name in names if name in state.down]
     brief = f"{subject(names)} {'down' if len(stopped) == len(names) else 'unreachable'}"
+    cause = f"{brief} ({_qualifiers(state, names)})"
+    live = state.owners.keys() - state.down
+    if not dc and (lost := lacking(group.layout, live, 1).share):
+        impact += f", and {percent(lost)} of {group.names[0]} has no live replica"
+    if any(shortage.group.is_auth for shortage in shortages):
+        cause += f", so logins can {'fail' if group.is_auth else 'fail too'}"
     return Finding(
-        "queries-refused", impact, f"{brief} ({_qualifiers(state, names)})", names,
-        must_start=tuple(name for name in stopped if _failure(state, name) == "refused"),
-        next_step=_revival_step(state, names), short=short, short_cause=brief,
-        subcode="no-local-quorum" if dc else "no-quorum", link="ring",
+        "queries-refused", impact, cause, names,
+        must_start=tuple(name for name in stopped if state.failure_of(name) == "refused"),
+        next_step=_revival_step(state, names, coordinators), short=short, short_cause=brief,
+        subcode="no-local-quorum" if dc else "no-quorum", link="ring", rings=rings,
+        short_step=_short_revival_step(state, stopped) if stopped else NETWORK_STEP,
     )  # fmt: skip
 
 
@@ -101,25 +182,26 @@ def _dead_owner_finding(
     cause = f"{brief} ({_qualifiers(state, dead)}) and still {owned}"
     live = state.owners.keys() - state.down
     impact = "Fewer replicas are available"
+    rings: tuple[str, ...] = ()
     for group in state.groups:
-        ranges = lacking(
-            group.layout, live, min(group.layout.replicas, len(group.layout.owners[0]))
-        )
+        ranges = lacking(group.layout, live, len(group.layout.owners[0]))
         if not ranges.nodes.isdisjoint(dead):
             impact = f"{percent(ranges.share)} of {group.label} has a replica down"
+            rings = group.names
             break
     first = step = _revival_step(state, dead)
-    if replacement := state.replacement_of(dead[0]):
-        first = step = f"wait until {replacement} has replaced {dead[0]}"
-    elif not clients_fail:
-        step += f"; if {'it' if len(dead) == 1 else dead[0]} is lost, {replacement_step(dead[0])}"
+    can_be_lost = [name for name in dead if revival_of(state, name) in (START, START_OR_RECONNECT)]
+    if can_be_lost and not clients_fail and not state.newcomers():
+        name = can_be_lost[0]
+        step += f"; if {'it' if len(dead) == 1 else name} is lost, {_replacement_step(name)}"
     return Finding(
-        "copies-missing", impact, cause, dead, next_step=step, first_step=first, short_step=first,
-        short_cause=brief, subcode="dead-owner", link="ring",
+        "copies-missing", impact, cause, dead, next_step=step, first_step=first,
+        short_step=_short_revival_step(state, dead), short_cause=brief, subcode="dead-owner",
+        link="ring", rings=rings,
     )  # fmt: skip
 
 
-def replacement_step(name: NodeId) -> str:
+def _replacement_step(name: NodeId) -> str:
     """Return instructions for replacing a node that is permanently down."""
     return (
         f"start an empty node in the same rack with -Dcassandra.replace_address_first_boot={name}, "
@@ -149,9 +231,43 @@ def _check_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
     involved = ordered({n for accused, names in accusers.items() for n in (*accused, *names)})
     finding = Finding(
         "links-missing", "Nodes disagree about who is up", cause, involved,
-        next_step=f"{NETWORK_STEP}, and check nodetool statusgossip", subcode="up-down-differ",
+        next_step=f"if this persists, {NETWORK_STEP}, and check nodetool statusgossip",
+        short_step=NETWORK_STEP, subcode="up-down-differ",
     )  # fmt: skip
-    yield CandidateFinding(finding, DISAGREEMENT_US)
+    yield CandidateFinding(finding, DISAGREEMENT_US, passes=True)
+
+
+def unresponsive_owners(state: ClusterState, kind: PollErrorKind) -> tuple[NodeId, ...]:
+    """Return the owners that no node considers down, although polling them fails in one way."""
+    return ordered([n for n in state.owners.keys() - state.down if state.failure_of(n) == kind])
+
+
+def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
+    """Report owners that serve no clients, although no node considers them down."""
+    if names := unresponsive_owners(state, "refused"):
+        verdicts = [r.verdicts[n] for r in state.reports.values() for n in names if n in r.verdicts]
+        cause = step = short_step = ""
+        if not any(verdict.pending for verdict in verdicts):
+            cause = "gossip continues, but the client port is closed"
+            step = short_step = f"run nodetool enablebinary on {joined(names, 2)}"
+            rows = [state.gossip[name] for name in names if name in state.gossip]
+            started_s = max((row.generation or 0 for row in rows), default=0)
+            if state.at - started_s * 1_000_000 < STARTUP_US:
+                short_step = f"wait until {subject(names, 'has', 'have')} started"
+                step = f"{short_step}; if the port stays closed, {step}"
+        finding = Finding(
+            "member-away", f"Clients can't connect to {joined(names)}", cause, names,
+            next_step=step, short_step=short_step, subcode="client-port-closed",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+    if names := unresponsive_owners(state, "timeout"):
+        finding = Finding(
+            "member-away", f"Requests to {joined(names)} time out",
+            "connections are accepted, but there is no response", names,
+            next_step=f"if this persists, resume or restart {joined(names)}",
+            short_step=f"resume or restart {joined(names, 2)}", subcode="member-hung",
+        )  # fmt: skip
+        yield CandidateFinding(finding, DISAGREEMENT_US, passes=True)
 
 
 def _qualifiers(state: ClusterState, names: Collection[NodeId]) -> str:
@@ -168,23 +284,41 @@ def _qualifiers(state: ClusterState, names: Collection[NodeId]) -> str:
     return "; ".join([*parts, ESTIMATE_NOTE] if state.is_estimate(names) else parts)
 
 
-def _failure(state: ClusterState, name: NodeId) -> str:
-    error = state.errors.get(name)
-    return error.kind if error else ""
+def revival_of(state: ClusterState, name: NodeId) -> Revival:
+    """Return the action that brings back a node that its peers consider down."""
+    kind = state.failure_of(name)
+    if name in state.reports or kind in ("not-ready", "auth"):
+        return RECONNECT
+    if state.replacement_of(name):
+        return AWAIT_REPLACEMENT
+    if kind == "refused":
+        # A drained node announces its shutdown, but its process keeps running.
+        return RESTART if name in state.gossip and state.gossip[name].status == STOPPED else START
+    return RESUME if kind == "timeout" else START_OR_RECONNECT
 
 
-def _revival_step(state: ClusterState, names: Collection[NodeId]) -> str:
-    """Return advice on how to bring back nodes that their peers consider down. The advice for each
-    node depends on its kind of failure.
+def _revival_step(
+    state: ClusterState, names: Collection[NodeId], observers: Sequence[NodeId] = ()
+) -> str:
+    """Return advice on how to bring back nodes that their peers consider down. If the peers
+    disagree, `observers` are the peers that consider the nodes down.
     """
-    steps: dict[str, list[NodeId]] = {}
+    steps: dict[Revival, list[NodeId]] = {}
     for name in names:
-        kind = _failure(state, name)
-        if name in state.reports or kind in ("not-ready", "auth"):
-            verb = f"{NETWORK_STEP} of"
-        else:
-            verb = {"refused": "start", "timeout": "resume or restart"}.get(
-                kind, "start or reconnect"
-            )
-        steps.setdefault(verb, []).append(name)
-    return ", and ".join(f"{verb} {joined(nodes)}" for verb, nodes in steps.items())
+        steps.setdefault(revival_of(state, name), []).append(name)
+    verbs = {action: action.verb for action in steps}
+    if observers:
+        source = joined([*observers], 3)
+        verbs[RECONNECT] = f"restore the network connection from {source} to the storage port of"
+    step = ", and ".join(f"{verbs[action]} {joined(nodes)}" for action, nodes in steps.items())
+    if (newcomers := state.newcomers()) and not steps.keys() <= {RECONNECT, AWAIT_REPLACEMENT}:
+        return f"unless {subject(newcomers)} starting as a replacement, {step}"
+    return step
+
+
+def _short_revival_step(state: ClusterState, names: Sequence[NodeId]) -> str:
+    if len(step := _revival_step(state, names)) <= SHORT_STEP_MAX:
+        return step
+    if newcomers := state.newcomers():
+        return f"check whether {newcomers[0]} is a replacement"
+    return f"bring {joined([*names], 3)} back"

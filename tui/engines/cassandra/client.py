@@ -40,6 +40,7 @@ from tui.engines.cassandra.replies import (
     Verdict,
     decode_rows,
     parse_duration_us,
+    parse_names,
 )
 from tui.engines.errors import PollError, SystemTerms, classify_connection_error
 
@@ -55,23 +56,12 @@ OPTIONAL: Final = (SettingRow, OutboundRow, HintRow, StreamRow)
 
 
 class CassandraClient:
-    """A client for one Cassandra node.
+    """A client for one Cassandra node."""
 
-    The `responds` callback takes a member's name, and must return false if that member can't be
-    polled.
-    """
-
-    def __init__(
-        self,
-        address: Address,
-        access: Access,
-        on_change: Callable[[], None],
-        responds: Callable[[NodeId], bool],
-    ) -> None:
+    def __init__(self, address: Address, access: Access, on_change: Callable[[], None]) -> None:
         self._address = address
         self._access = access
         self._on_change = on_change
-        self._responds = responds
         self._connection: Connection | None = None
         self._liveness = Liveness()
         self._topology: Topology | None = None
@@ -151,14 +141,10 @@ class CassandraClient:
         self._liveness.retain(gossip)
         owners = {node.name for node in self._topology.owners}
         verdicts = {
-            name: self._liveness.opinion_of(
-                name, row, hints.get(name), at,
-                connected=name in outbound and outbound[name].active_connections > 0,
-                responds=self._responds(name),
-            )
+            name: self._liveness.opinion_of(name, row, hints.get(name), at)
             for name, row in gossip.items()
             if row.status not in DEPARTED and (row.status or name in owners)
-        }  # fmt: skip
+        }
         verdicts[self._topology.name] = Verdict(True)
         streams = tuple(
             (tuple(sorted(name_of(*_split(peer)) for peer in row.peers or ())), row)
@@ -213,6 +199,7 @@ class CassandraClient:
             tuple((name, factors[name]) for name in sorted(factors)),
             settings.get("hinted_handoff_enabled") != "false",
             parse_duration_us(settings.get("max_hint_window", "")),
+            parse_names(settings.get("hinted_handoff_disabled_datacenters", "")),
         )
 
     async def close(self) -> None:

@@ -109,7 +109,14 @@ class Connection:
                 raise ssl.SSLError from None
         self._receiver = asyncio.create_task(self._receive(reader))
         startup = protocol.StartupMessage("3.0.0", {"DRIVER_NAME": "masterless"})
-        if isinstance(await self._request(startup), protocol.AuthenticateMessage):
+        try:
+            response = await self._request(startup)
+        except ConnectionError:
+            if access.tls is None:
+                raise
+            # In TLS 1.3, the client finishes its handshake before the node checks its certificate.
+            raise ssl.SSLError from None
+        if isinstance(response, protocol.AuthenticateMessage):
             await self._log_in(access)
         await self._request(protocol.RegisterMessage(EVENTS))
 
@@ -118,6 +125,9 @@ class Connection:
             form = f"cassandra{'s' if access.tls else ''}://USER@HOST:PORT"
             detail = f"{self.address} requires a user; use {form} with --password-file FILE"
             raise PollError("auth", detail)
+        if not access.password:
+            step = "use --password-file FILE, or set $CASSANDRA_PASSWORD"
+            raise PollError("auth", f"{self.address} requires a password; {step}")
         token = f"\0{access.user}\0{access.password}".encode()
         try:
             response = await self._request(protocol.AuthResponseMessage(token))

@@ -1,18 +1,20 @@
-"""Checks the schema, the token maps, hints, streams and ownership. This module does no I/O."""
+"""Checks the schema, the token maps, hints and ownership. This module does no I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.observed import SkippedCheck
+from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
-from tui.engines.cassandra.replies import TABLES, StreamRow, micros
+from tui.engines.cassandra.replies import micros
 from tui.engines.cassandra.state import ClusterState, ordered, percent, subject
 from tui.engines.findings import CandidateFinding
-from tui.view.format import counted, duration, joined, size
+from tui.view.format import counted, duration, joined
 from tui.view.ring_ranges import shares
 
 CONVERGES_US: Final = 3_500_000
@@ -21,8 +23,6 @@ HINTS_OLD_US: Final = 600_000_000
 """Age in microseconds at which undelivered hints are reported."""
 HINT_FILES_MANY: Final = 8
 """Number of hint files for one target that is reported at any age. A file holds 128 MiB by default."""
-STALLED_US: Final = 300_000_000
-"""Microseconds without progress after which a stream or a join counts as stuck."""
 UNEVEN_RATIO: Final = 1.5
 """The ratio of the largest to the smallest share in a data centre at which ownership is uneven."""
 
@@ -31,8 +31,8 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
     for finding in (*_check_token_maps(state), *_check_schema(state)):
         yield CandidateFinding(finding, CONVERGES_US)
     findings = (
-        *_check_hint_storage(state), *_check_hint_backlog(state), *_check_joins(state),
-        *_check_streams(state), *_check_balance(state),
+        *_check_hint_storage(state), *_check_hint_backlog(state), *streams.check(state),
+        *_check_balance(state),
     )  # fmt: skip
     yield from map(CandidateFinding, findings)
 
@@ -48,6 +48,7 @@ def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
             f"{subject(others, 'has', 'have')} other tokens for {joined(disputed)} than the other nodes",
             tuple(others), subcode="token-maps-differ", link="ring",
             next_step=f"check that all nodes belong to one cluster, and restart {joined(others)}",
+            short_step=f"restart {joined(others, 3)}",
         )  # fmt: skip
 
 
@@ -62,14 +63,16 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
     others = ordered([name for _, names in groups[1:] for name in names])
     cause = ", ".join(f"{subject(n, 'has', 'have')} schema {v[:8]}" for v, n in groups[:3])
     if any(report.down - state.down for report in state.reports.values()):
-        step = "reconnect the nodes, which then exchange their schemas"
+        short_step = "reconnect the nodes"
+        step = f"{short_step}, which then exchange their schemas"
     else:
-        step = (
-            f"if this persists, run nodetool drain on {joined(others)} and restart, one at a time"
-        )
+        short_step = f"drain and restart {others[0]}"
+        step = f"if this persists, run nodetool drain on {joined(others)}, and restart "
+        step += "it" if len(others) == 1 else "them, one node at a time"
     yield Finding(
         "views-differ", "Queries on changed tables can fail", cause, others, next_step=step,
         short_cause="the nodes disagree about the schema", subcode="schema-differs",
+        short_step=short_step,
     )  # fmt: skip
 
 
@@ -94,25 +97,39 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
         yield Finding(
             "copies-missing", f"Hints for {joined(names)} are no longer stored",
             f"{subject(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
-            names, next_step=f"after the restart, run nodetool repair --full on {joined(names)}",
-            subcode="hint-window-passed",
+            names, next_step=_repair_step(names),
+            short_step=f"repair {joined(names, 2)} after the outage", subcode="hint-window-passed",
         )  # fmt: skip
-    if disabled := tuple(n for n, r in state.reports.items() if not r.topology.stores_hints):
-        is_needed = bool(state.down)
-        step = f"run nodetool enablehandoff on {joined(disabled)}"
-        if is_needed:
-            step += (
-                f", and nodetool repair --full on {joined(ordered(state.down))} after the restart"
-            )
+    disabled: dict[tuple[str, ...], list[NodeId]] = {}
+    """The nodes that store no hints, by the affected data centres. An empty key means all."""
+    for name, report in state.reports.items():
+        if not report.topology.stores_hints:
+            disabled.setdefault((), []).append(name)
+        elif report.topology.unhinted_dcs:
+            disabled.setdefault(report.topology.unhinted_dcs, []).append(name)
+    for dcs, names in disabled.items():
+        down = ordered(
+            [n for n in state.down.intersection(state.owners) if not dcs or state.owners[n].dc in dcs]
+        )  # fmt: skip
+        commands = [f"nodetool enablehintsfordc {dc}" for dc in dcs] or ["nodetool enablehandoff"]
+        step = f"run {' and '.join(commands)} on {joined(names)}"
+        scope = f" for {joined([*map(NodeId, dcs)])}" if dcs else ""
         yield Finding(
-            "copies-missing" if is_needed else "hints-waiting",
-            f"{subject(disabled, 'stores', 'store')} no hints", "hinted handoff is disabled",
-            disabled, alarm=is_needed, next_step=step, subcode="handoff-disabled",
+            "copies-missing" if down else "hints-waiting",
+            f"{subject(names, 'stores', 'store')} no hints{scope}", "hinted handoff is disabled",
+            tuple(names), alarm=bool(down), subcode="handoff-disabled",
+            next_step=f"{step}; {_repair_step(down)}" if down else step,
+            first_step=step, short_step=f"enable hints on {joined(names, 2)}",
         )  # fmt: skip
+
+
+def _repair_step(names: Sequence[NodeId]) -> str:
+    return f"when {subject(names)} back, run nodetool repair --full there"
 
 
 def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
-    for target in ordered({name for report in state.reports.values() for name in report.hints}):
+    targets = {name for report in state.reports.values() for name in report.hints}
+    for target in ordered(targets & state.members):
         rows = {n: r.hints[target] for n, r in state.reports.items() if target in r.hints}
         files = sum(row.files for row in rows.values())
         age_us = state.at - min(micros(row.oldest) for row in rows.values())
@@ -120,65 +137,18 @@ def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
             continue
         holders = tuple(rows)
         if any(target in report.down for report in state.reports.values()):
-            step = f"bring {target} back, and watch the disk space of {joined(holders)}"
+            impact = f"Hints for {target} are piling up"
+            short_step = f"bring {target} back"
+            step = f"{short_step}, and watch the disk space of {joined(holders)}"
         else:
+            impact = f"Hints for {target} are not delivered yet"
+            short_step = f"run nodetool resumehandoff on {joined(holders, 1)}"
             step = f"if the number doesn't fall, run nodetool resumehandoff on {joined(holders)}"
         yield Finding(
-            "copies-missing", f"Hints for {target} are piling up",
+            "copies-missing", impact,
             f"{subject(holders, 'holds', 'hold')} {counted(files, 'hint file')}, the oldest for {duration(max(0, age_us))}",
-            (target, *holders), next_step=step, subcode="hints-pile-up",
+            (target, *holders), next_step=step, short_step=short_step, subcode="hints-pile-up",
         )  # fmt: skip
-
-
-def _idle_us(state: ClusterState, row: StreamRow) -> int:
-    return state.at - micros(row.last_updated_at)
-
-
-def _check_joins(state: ClusterState) -> Iterator[Finding]:
-    """Report each node that is joining the cluster. A joining node doesn't accept client
-    connections, so all information about it comes from its peers.
-    """
-    sees_all_streams = state.owners.keys() - state.down <= state.reports.keys() and not any(
-        TABLES[StreamRow] in report.unread for report in state.reports.values()
-    )
-    for name in ordered(state.joining):
-        started = (state.gossip[name].generation or 0) * 1_000_000
-        rows = [
-            row for _, peers, row in state.streams()
-            if name in peers and micros(row.last_updated_at) >= started
-        ]  # fmt: skip
-        last = max(rows, key=lambda row: row.last_updated_at, default=None)
-        idle_us = _idle_us(state, last) if last else state.at - started
-        step = f"check the log of {name}, and run nodetool bootstrap resume there"
-        if name in state.down:
-            cause, step = f"{name} is down", f"start or reconnect {name}, which resumes its join"
-        elif last and last.failed and not any(row.active for row in rows):
-            cause = "its last stream failed"
-        elif sees_all_streams and idle_us > STALLED_US and not any(row.active for row in rows):
-            cause = f"no node has streamed to it for {duration(idle_us)}"
-        else:
-            yield Finding(
-                "slots-moving", f"{name} is joining", "", (name,), alarm=False, subcode="joining"
-            )
-            continue
-        yield Finding(
-            "move-stuck", f"The join of {name} is stuck", cause, (name,), next_step=step,
-            subcode="join-stuck",
-        )  # fmt: skip
-
-
-def _check_streams(state: ClusterState) -> Iterator[Finding]:
-    reported: set[tuple[NodeId, ...]] = set()
-    for name, peers, row in state.streams():
-        nodes = ordered({name, *peers})
-        if row.active and _idle_us(state, row) > STALLED_US and nodes not in reported:
-            reported.add(nodes)
-            yield Finding(
-                "move-stuck", f"The {(row.operation or 'data').lower()} stream of {joined(nodes)} is stuck",
-                f"it has been at {size(row.done)} of {size(row.total)} for {duration(_idle_us(state, row))}",
-                nodes, subcode="stream-stuck",
-                next_step=f"check nodetool netstats and the log on {name}, and repeat the operation",
-            )  # fmt: skip
 
 
 def _check_balance(state: ClusterState) -> Iterator[Finding]:
@@ -188,7 +158,7 @@ def _check_balance(state: ClusterState) -> Iterator[Finding]:
     worst: tuple[float, Finding] | None = None
     for group in state.groups:
         owned = shares(group.layout)
-        for dc, _ in group.factors if group.names != ("system_auth",) else ():
+        for dc, factor in group.factors if not group.is_auth else ():
             names = [name for name, node in state.owners.items() if dc in (ANY_DC, node.dc)]
             if not names:
                 continue
@@ -201,18 +171,36 @@ def _check_balance(state: ClusterState) -> Iterator[Finding]:
                 worst = ratio, Finding(
                     "uneven-ownership", f"Ownership of {group.label} is uneven{f' in {dc}' if dc else ''}",
                     cause, (most, least), alarm=False, subcode="tokens", link="ring",
+                    next_step=_balance_step([state.owners[name] for name in names], dc, factor),
+                    rings=group.names,
                 )  # fmt: skip
     if worst is not None:
         yield worst[1]
 
 
+def _balance_step(nodes: Sequence[TokenOwner], dc: str, factor: int) -> str:
+    """Return advice on how to even out the ownership of the nodes in one data centre."""
+    if dc == ANY_DC and len({node.dc for node in nodes}) > 1:
+        return "use NetworkTopologyStrategy, because SimpleStrategy ignores data centres"
+    racks = Counter(node.rack for node in nodes)
+    smallest = min(sorted(racks), key=racks.__getitem__)
+    if dc != ANY_DC and factor > 1 and racks[smallest] < max(racks.values()):
+        return f"add nodes to rack {smallest}, until all racks have the same number of nodes"
+    return f"add nodes with allocate_tokens_for_local_replication_factor: {factor}"
+
+
 def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
-    unread: dict[tuple[str, str], list[NodeId]] = {}
+    unread: dict[str, dict[NodeId, set[str]]] = {}
+    """The tables that each node couldn't read, by the reason."""
     for name, report in state.reports.items():
-        for entry in report.unread.items():
-            unread.setdefault(entry, []).append(name)
-    for (table, reason), names in sorted(unread.items()):
-        yield SkippedCheck(table, reason, tuple(names))
+        for table, reason in report.unread.items():
+            unread.setdefault(reason, {}).setdefault(name, set()).add(table)
+    for reason, by_node in sorted(unread.items()):
+        tables = sorted({NodeId(table) for tables in by_node.values() for table in tables})
+        names = () if by_node.keys() == state.reports.keys() else tuple(by_node)
+        short_names = [NodeId(table.partition(".")[2]) for table in tables]
+        text = tables[0] if len(tables) == 1 else f"{joined(short_names)} in system_views"
+        yield SkippedCheck(text, reason, names)
     if state.owners and not any(node.tokens for node in state.owners.values()):
         partitioner = next(iter(state.reports.values())).topology.partitioner
         yield SkippedCheck("the token ranges", f"{partitioner} is not supported")

@@ -2,26 +2,45 @@
 
 No table has the result of a node's failure detector. The node reveals it in three ways: it pushes a
 STATUS_CHANGE event for each change, it lists the state of each target of its hints, and it marks a
-peer down when the peer announces its shutdown.
+peer down when the peer announces its shutdown. `Liveness` collects these verdicts.
 
-A peer that failed before the connection was opened causes no event. Its state is estimated, from the
-absence of internode connections and from a heartbeat that doesn't advance. Once the heartbeat has
-advanced, the peer counts as up until the node reports otherwise.
+The verdicts are incomplete and late. A peer that failed before the connection was opened causes no
+event, events cover only peers that accept clients, and the failure detector needs about 18 seconds.
+`Estimator` therefore estimates a peer as down when the node's copy of the peer's heartbeat stops
+advancing. Heartbeats arrive irregularly, so the time limit is short only if other evidence agrees.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from math import log2
 from typing import Final, NamedTuple
 
-from cluster.membership.members import Address, NodeId
-from tui.engines.cassandra.replies import STOPPED, GossipRow, HintRow, Verdict
+from msgspec.structs import replace
 
-UNCONNECTED_US: Final = 3_000_000
-"""Microseconds without a heartbeat after which a peer without a connection is estimated as down."""
-SILENT_US: Final = 20_000_000
-"""Microseconds without a heartbeat after which any peer is estimated as down. Cassandra's failure
-detector needs about 18 seconds with its default settings.
-"""
+from cluster.membership.members import Address, NodeId
+from tui.engines.cassandra.replies import STOPPED, GossipRow, HintRow, NodeReport, Verdict
+from tui.engines.errors import PollError
+
+CONFIRM_US: Final = 3_000_000
+"""Microseconds without a heartbeat that confirm other evidence of a failure."""
+LAST_HEARTBEAT_US: Final = 5_000_000
+"""Microseconds after a crash during which a peer's last heartbeats can still arrive."""
+SUSPECTED_US: Final = 60_000_000
+"""Microseconds without a heartbeat after which a node's own verdict is no longer awaited."""
+GAP_MAX_S: Final = 20.0
+"""Upper limit of the normal gap between heartbeats. The failure detector reacts after this time."""
+CRASH_KINDS: Final = ("refused", "closed", "timeout")
+"""The kinds of `PollError` that suggest a crashed or paused process."""
+
+
+def normal_gap_s(members: int, failed: int) -> float:
+    """Return the longest normal interval between two heartbeats of a peer, in seconds.
+
+    Gossip needs more rounds in a larger cluster, and the rounds with failed members are wasted.
+    """
+    slowdown = members / max(1, members - failed)
+    return min(GAP_MAX_S, (3 + 2 * log2(max(2, members))) * slowdown)
 
 
 class _Heartbeat(NamedTuple):
@@ -32,7 +51,7 @@ class _Heartbeat(NamedTuple):
 
 
 class Liveness:
-    """Evidence of whether a node's peers are up, collected over one connection to that node."""
+    """One node's own verdicts about its peers, collected over one connection to that node."""
 
     def __init__(self) -> None:
         self._events: dict[Address, Verdict] = {}
@@ -47,41 +66,74 @@ class Liveness:
         self._events = {a: verdict for a, verdict in self._events.items() if a in addresses}
         self._heartbeats = {n: beat for n, beat in self._heartbeats.items() if n in gossip}
 
-    def opinion_of(
-        self,
-        name: NodeId,
-        row: GossipRow,
-        hints: HintRow | None,
-        at: int,
-        *,
-        connected: bool,
-        responds: bool,
-    ) -> Verdict:
-        """Return the polled node's opinion of whether a peer is up.
-
-        `connected` is true if the node has a connection to the peer. `responds` is false if the
-        adapter's own requests to the peer fail.
-        """
+    def opinion_of(self, name: NodeId, row: GossipRow, hints: HintRow | None, at: int) -> Verdict:
+        """Return the node's verdict about a peer. Without a verdict, the peer is assumed to be up."""
         value, beat = (row.generation, row.heartbeat), self._heartbeats.get(name)
         if beat is None or beat.value != value:
             beat = self._heartbeats[name] = _Heartbeat(value, at, advanced=beat is not None)
         event = self._events.get(row.client_address)
         if row.status == STOPPED:
-            return Verdict(False, since=event.since if event and not event.up else 0)
-        if hints is not None and hints.status in ("UP", "DOWN"):
+            verdict = Verdict(False, since=event.since if event and not event.up else 0)
+        elif hints is not None and hints.status in ("UP", "DOWN"):
             up = hints.status == "UP"
-            return event if event and event.up == up else Verdict(up)
-        # Events describe the client port, which is closed while a peer starts or joins.
-        serves_clients = row.rpc_ready == "true"
-        if event is not None and (event.up or serves_clients):
-            return event
-        still_us = at - beat.at
-        if beat.advanced:
-            is_up = (
-                serves_clients or event is None or (beat.at > event.since and still_us < SILENT_US)
+            verdict = event if event and event.up == up else Verdict(up)
+        elif event is not None and row.serves_clients:
+            verdict = event
+        else:
+            # If a peer that serves clients was up during this connection, its failure is an event.
+            verdict = Verdict(True, estimated=not (beat.advanced and row.serves_clients))
+        return verdict._replace(heard_at=beat.at, still_us=at - beat.at, advanced=beat.advanced)
+
+
+class Estimator:
+    """Completes the nodes' verdicts with estimates, from the reports of all nodes."""
+
+    def __init__(self) -> None:
+        self._crashed_at: dict[NodeId, int] = {}
+        """The time at which each member stopped responding in a way that suggests a crash."""
+
+    def update(
+        self, reports: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError], at: int
+    ) -> dict[NodeId, NodeReport]:
+        """Record the results of one poll, and return the reports with estimated verdicts."""
+        self._crashed_at = {
+            name: self._crashed_at.get(name, at)
+            for name, error in errors.items()
+            if name in self._crashed_at or error.kind in CRASH_KINDS
+        }
+        estimated: dict[NodeId, NodeReport] = {}
+        for observer, report in reports.items():
+            gap_s = normal_gap_s(
+                len(report.verdicts), len(self._crashed_at.keys() & report.verdicts)
             )
-            return Verdict(is_up, estimated=not serves_clients)
-        if connected:
-            return Verdict(still_us < SILENT_US, True, not responds and still_us < UNCONNECTED_US)
-        is_early = still_us < UNCONNECTED_US
-        return Verdict(responds and is_early, estimated=True, pending=is_early)
+            verdicts = {
+                name: self._estimate(report, name, reports.get(name), gap_s)
+                if verdict.up and name != report.name
+                else verdict
+                for name, verdict in report.verdicts.items()
+            }
+            estimated[observer] = replace(report, verdicts=verdicts)
+        return estimated
+
+    def _estimate(
+        self, report: NodeReport, name: NodeId, peer: NodeReport | None, gap_s: float
+    ) -> Verdict:
+        """Check a verdict that a peer is up. `peer` is the peer's own report, if it responds."""
+        verdict, row = report.verdicts[name], report.gossip[name]
+        if peer is not None:
+            own = peer.gossip.get(name, row)
+            lag = (own.heartbeat or 0) - (row.heartbeat or 0)
+            if lag < gap_s and (own.generation or 0) <= (row.generation or 0):
+                return verdict
+            # Other gossip state increases the counter too, so the lag is only a rough clock.
+            is_doubtful, is_pending = lag >= 3 * gap_s, True
+        else:
+            crashed_at, link = self._crashed_at.get(name), report.outbound.get(name)
+            is_doubtful = not (verdict.advanced or (link and link.active_connections)) or (
+                crashed_at is not None and verdict.heard_at < crashed_at + LAST_HEARTBEAT_US
+            )
+            is_pending = is_doubtful or not verdict.advanced
+        if verdict.still_us < (CONFIRM_US if is_doubtful else gap_s * 1e6):
+            return verdict._replace(pending=is_pending)
+        is_suspected = not verdict.estimated and verdict.still_us < SUSPECTED_US
+        return Verdict(False, estimated=True, suspected=is_suspected)

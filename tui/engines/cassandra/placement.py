@@ -73,8 +73,10 @@ def place(owners: tuple[TokenOwner, ...], factors: Factors) -> RingLayout:
         for end, names in replicas.items() if chosen else ():
             names += chosen[bisect_left(tokens, end) % len(chosen)]
     total = sum(factor for _, factor in factors)
+    # If there are too few nodes, QUORUM still depends on the configured factors.
+    placed = max(map(len, replicas.values()), default=0) or total
     template = RingLayout(
-        (), (), (), LOWEST_TOKEN, HIGHEST_TOKEN, total, quorum_of(total), "murmur3", TERMS
+        (), (), (), LOWEST_TOKEN, HIGHEST_TOKEN, placed, quorum_of(total), "murmur3", TERMS
     )
     return build_layout(template, replicas, (node.name for node in owners))
 

@@ -1,30 +1,96 @@
-"""The recovery stages of failed nodes. The stages for hints are derived by the shared code."""
+"""The recovery stages of failed nodes, and the repairs that follow. This module does no I/O.
+
+The shared code derives the stages for hints. No table shows that a node needs a repair, so `Recovery`
+remembers the outages that hints didn't cover, and the replacements. A repair leaves a trace only if
+it streams data, so the reminder also expires.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
 from cluster.observed import RecoveryStage
-from tui.engines.cassandra.availability import replacement_step
+from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, revival_of
 from tui.engines.cassandra.health import past_hint_window
-from tui.engines.cassandra.state import ClusterState, ordered
+from tui.engines.cassandra.replies import REPAIR, micros
+from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
+from tui.engines.findings import CandidateFinding
 
 
-def recovery_stages(state: ClusterState) -> Iterator[RecoveryStage]:
-    expired = past_hint_window(state)
-    lacks_hints = not all(report.topology.stores_hints for report in state.reports.values())
-    for name in ordered(state.down.intersection(state.owners)):
-        if replacement := state.replacement_of(name):
-            rows = [
-                row for _, peers, row in state.streams() if replacement in peers and not row.failed
-            ]
+class _DueRepair(NamedTuple):
+    node: NodeId
+    """The node to repair, which is the failed node or its replacement."""
+    down_at: int
+    """The last time at which the failed node was a member and down."""
+    is_done: bool = False
+
+
+class Recovery:
+    """Follows each failed node until it, or its replacement, is back and repaired."""
+
+    def __init__(self) -> None:
+        self._repairs: dict[NodeId, _DueRepair] = {}
+        """The repair that each failed node makes necessary."""
+
+    def update(self, state: ClusterState) -> None:
+        """Record the state of one poll."""
+        expired = past_hint_window(state)
+        self._repairs = {
+            name: repair
+            for name, repair in self._repairs.items()
+            if repair.node in state.members
+            and state.at - repair.down_at < REMINDER_US
+            and not (repair.is_done and name in state.down)
+        }
+        for name in state.down.intersection(state.owners):
+            known = self._repairs.get(name)
+            if node := state.replacement_of(name) or (known and known.node):
+                self._repairs[name] = _DueRepair(node, state.at)
+            elif name in expired or state.lacks_hints(name):
+                self._repairs[name] = _DueRepair(name, state.at)
+        for name, repair in self._repairs.items():
+            if any(
+                row.operation == REPAIR and row.succeeded and repair.node in (node, *peers)
+                and micros(row.last_updated_at) > repair.down_at
+                for node, peers, row in state.streams()
+            ):  # fmt: skip
+                self._repairs[name] = repair._replace(is_done=True)
+
+    def findings(self, state: ClusterState) -> Iterator[CandidateFinding]:
+        """Report the nodes that are up again, and that haven't been repaired."""
+        for name, (node, _, is_done) in sorted(self._repairs.items()):
+            if is_done or name in state.down or node in state.down:
+                continue
+            impact = f"{node} might lack writes" if node == name else f"{node} replaced {name}"
+            finding = Finding(
+                "recovery-progress", impact, "", (node,), alarm=False, subcode="repair-due",
+                next_step="run nodetool repair --full there once",
+            )  # fmt: skip
+            yield CandidateFinding(finding)
+
+    def stages(self, state: ClusterState) -> Iterator[RecoveryStage]:
+        for name in ordered(state.down.intersection(state.owners)):
+            action = revival_of(state, name)
+            if action is not AWAIT_REPLACEMENT:
+                detail = f"{action.verb.capitalize()} {name}. No node takes over its tokens."
+                yield RecoveryStage(name, action.stage, "manual", detail)
+                continue
+            new = state.replacement_of(name)
+            rows = [row for _, peers, row in state.streams() if new in peers and not row.failed]
             yield RecoveryStage(
-                name, "Stream data", "running", f"{replacement} takes over the tokens of {name}.",
+                name, action.stage, "running", f"{new} takes over the tokens of {name}.",
                 sum(row.done for row in rows), sum(row.total for row in rows), "bytes",
             )  # fmt: skip
-        else:
-            detail = f"No node takes over its tokens. If {name} is lost, {replacement_step(name)}."
-            yield RecoveryStage(name, "Replace node", "manual", detail)
-        if replacement or lacks_hints or name in expired:
-            detail = f"Hints don't cover all missed writes. Run nodetool repair --full on {replacement or name}."
-            yield RecoveryStage(name, "Repair", "manual", detail)
+        for name, (node, _, is_done) in sorted(self._repairs.items()):
+            detail = f"Run nodetool repair --full on {node}."
+            if is_done:
+                detail = f"A repair has streamed data to or from {node}."
+            elif name in state.down:
+                event = "is back" if node == name else "has joined"
+                detail = f"When {node} {event}, run nodetool repair --full there."
+            yield RecoveryStage(
+                name, "Repair", "done" if is_done else "manual", detail, after_return=True
+            )

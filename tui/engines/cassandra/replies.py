@@ -19,6 +19,10 @@ Row = TypeVar("Row")
 
 JOINING: Final = ("BOOT", "BOOT_REPLACE")
 DEPARTED: Final = ("LEFT", "removed")
+LEAVING: Final = "LEAVING"
+BOOTSTRAP: Final = "Bootstrap"
+DECOMMISSION: Final = "Unbootstrap"
+REPAIR: Final = "Repair"
 STOPPED: Final = "shutdown"
 """The gossip status of a node that announced its own shutdown."""
 
@@ -72,6 +76,10 @@ class GossipRow(Struct, frozen=True):
         return (self.status_with_port or "").partition(",")[0]
 
     @property
+    def serves_clients(self) -> bool:
+        return self.rpc_ready == "true"
+
+    @property
     def client_address(self) -> Address:
         return Address(self.native_address_and_port or "")
 
@@ -109,13 +117,19 @@ class StreamRow(Struct, frozen=True):
         return self.status.lower() in ("init", "start")
 
     @property
+    def succeeded(self) -> bool:
+        return self.status.lower() == "success"
+
+    @property
     def failed(self) -> bool:
         return self.status.lower() == "failure"
 
     @property
     def done(self) -> int:
-        """Number of bytes that have been transferred."""
-        return (self.bytes_sent or 0) + (self.bytes_received or 0)
+        """Number of bytes that have been transferred. A receiver counts some bytes several times,
+        so the number is limited to the total.
+        """
+        return min(self.total, (self.bytes_sent or 0) + (self.bytes_received or 0))
 
     @property
     def total(self) -> int:
@@ -134,7 +148,8 @@ TABLES: Final[dict[type, str]] = {
 }
 _CONDITIONS: Final[dict[type[Struct], str]] = {
     LocalRow: " WHERE key = 'local'",
-    SettingRow: " WHERE name IN ('hinted_handoff_enabled', 'max_hint_window')",
+    SettingRow: " WHERE name IN "
+    "('hinted_handoff_enabled', 'hinted_handoff_disabled_datacenters', 'max_hint_window')",
 }
 
 
@@ -166,6 +181,11 @@ def parse_duration_us(text: str) -> int:
     return round(int(text.removesuffix(unit) or 0) * _UNIT_S[unit] * 1e6) if unit in _UNIT_S else 0
 
 
+def parse_names(text: str) -> tuple[str, ...]:
+    """Return the sorted names in a setting such as "[dc1, dc2]"."""
+    return tuple(sorted(name for name in text.strip("[]").split(", ") if name))
+
+
 class Verdict(NamedTuple):
     """One node's opinion of whether a member is up."""
 
@@ -176,6 +196,14 @@ class Verdict(NamedTuple):
     """Whether the next seconds might show that the estimate is wrong."""
     since: int = 0
     """Time at which the node reported the change, in microseconds since the Unix epoch, or 0."""
+    suspected: bool = False
+    """Whether the member is estimated as down, and the node's own verdict is known to be "up"."""
+    heard_at: int = 0
+    """Time at which the member's current heartbeat was first read from the node."""
+    still_us: int = 0
+    """Microseconds for which that heartbeat hasn't advanced."""
+    advanced: bool = False
+    """Whether the heartbeat has advanced since the connection to the node was opened."""
 
 
 class Topology(Struct, frozen=True):
@@ -190,6 +218,8 @@ class Topology(Struct, frozen=True):
     """The replicated keyspaces, sorted by name. The factors are None for an unknown strategy."""
     stores_hints: bool
     hint_window_us: int
+    unhinted_dcs: tuple[str, ...]
+    """The data centres for which `nodetool disablehintsfordc` has turned hints off."""
 
 
 class NodeReport(Struct, frozen=True):

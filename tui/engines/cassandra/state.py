@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from cluster.membership.members import NodeId, natural_order
 from cluster.observed import RingLayout
@@ -13,13 +15,23 @@ from tui.engines.cassandra.replies import JOINING, GossipRow, NodeReport, Stream
 from tui.engines.errors import PollError
 from tui.view.format import joined
 
+AUTH_KEYSPACE: Final = "system_auth"
+REMINDER_US: Final = 3_600_000_000
+"""Microseconds for which a past event is reported if its remedy might leave no trace."""
+
 
 class KeyspaceGroup(NamedTuple):
-    """Keyspaces with the same replication factors, and therefore the same ring."""
+    """Keyspaces with the same replication factors, and therefore the same ring. system_auth has a
+    group of its own.
+    """
 
     names: tuple[str, ...]
     factors: Factors
     layout: RingLayout
+
+    @property
+    def is_auth(self) -> bool:
+        return self.names == (AUTH_KEYSPACE,)
 
     @property
     def label(self) -> str:
@@ -43,22 +55,44 @@ class ClusterState:
         owners, self.keyspaces = layouts.most_common(1)[0][0]
         self.owners = {node.name: node for node in owners}
         """The nodes that own tokens, according to most nodes."""
-        by_factors: dict[Factors, list[str]] = {}
+        by_factors: dict[tuple[Factors, bool], list[str]] = {}
         for name, factors in self.keyspaces:
             if factors and any(node.tokens for node in owners):
-                by_factors.setdefault(factors, []).append(name)
-        groups = [KeyspaceGroup((*n,), f, place(owners, f)) for f, n in by_factors.items()]
-        self.groups = sorted(groups, key=lambda group: group.names == ("system_auth",))
+                by_factors.setdefault((factors, name == AUTH_KEYSPACE), []).append(name)
+        groups = [KeyspaceGroup((*n,), f, place(owners, f)) for (f, _), n in by_factors.items()]
+        self.groups = sorted(groups, key=lambda group: group.is_auth)
         self.gossip: dict[NodeId, GossipRow] = {}
         """The most recent gossip state of each member that any node has."""
         for report in self.reports.values():
             for name, row in report.gossip.items():
                 if name not in self.gossip or _version(row) > _version(self.gossip[name]):
                     self.gossip[name] = row
-        self.members = {name for report in self.reports.values() for name in report.verdicts}
-        self.joining = {n for n, row in self.gossip.items() if row.status in JOINING} & self.members
-        self.down = frozenset(n for r in self.reports.values() for n in r.down if n not in reports)
+        listed = {name for report in self.reports.values() for name in report.verdicts}
+        self.joining = {n for n, row in self.gossip.items() if row.status in JOINING} & listed
+        absent = frozenset(n for r in self.reports.values() for n in r.down if n not in reports)
+        replaced = absent - self.owners.keys() - self.joining
+        self.members = listed - replaced
+        """The current members. A replaced node stays in gossip for a while, without its tokens."""
+        self.down = absent - replaced
         """The members that can't be polled, and that at least one node considers down."""
+        for name, report in self.reports.items() if replaced else ():
+            verdicts = {n: verdict for n, verdict in report.verdicts.items() if n not in replaced}
+            self.reports[name] = replace(report, verdicts=verdicts)
+
+    def failure_of(self, name: NodeId) -> str:
+        """Return the kind of error with which polling a member fails, or an empty string."""
+        error = self.errors.get(name)
+        return error.kind if error else ""
+
+    def newcomers(self) -> tuple[NodeId, ...]:
+        """Return the nodes that are connected to a member, but have no state in the ring yet."""
+        connected = {
+            name
+            for report in self.reports.values()
+            for name, row in report.outbound.items()
+            if row.active_connections and not (name in self.gossip and self.gossip[name].status)
+        }
+        return ordered(connected - self.members)
 
     @property
     def has_pending_estimate(self) -> bool:
@@ -82,6 +116,12 @@ class ClusterState:
         for name, report in self.reports.items():
             for peers, row in report.streams:
                 yield name, peers, row
+
+    def lacks_hints(self, name: NodeId) -> bool:
+        """Return whether a node is configured to store no hints for the given member."""
+        dc = self.owners[name].dc if name in self.owners else None
+        topologies = (report.topology for report in self.reports.values())
+        return any(not t.stores_hints or dc in t.unhinted_dcs for t in topologies)
 
     def replacement_of(self, name: NodeId) -> NodeId | None:
         """Return the joining node that takes over the tokens of a member, if there is one."""

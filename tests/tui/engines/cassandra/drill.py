@@ -89,6 +89,14 @@ class Drill:
             assert failure is not None
             assert failure.kind == kind
 
+    async def check_closed_client_port(self) -> None:
+        async with watching(self.address) as watcher:
+            await self.verify(watcher)
+            await asyncio.to_thread(self.servers.nodetool, 2, "disablebinary")
+            await _expect(watcher, "client-port-closed", 2)
+            await asyncio.to_thread(self.servers.nodetool, 2, "enablebinary")
+            await self.verify(watcher)
+
     async def check_typed_keys(self) -> None:
         """Compare the token of a composite key with the one that the server computes."""
         uuid = "123e4567-e89b-12d3-a456-426614174000"
@@ -172,6 +180,8 @@ class Drill:
             await _expect(watcher, "up-down-differ", 1, 2, 3, 4)
             finding = await _expect(watcher, "no-quorum", 1, 3, 4)
             assert finding.next_step.startswith("restore the network connection")
+            # A schema change waits for all nodes that the coordinator considers up.
+            await watcher.until("down", lambda: _marks_down(watcher, 2, 1, 3, 4), WITHIN_S)
             await execute(self.servers, 1, "CREATE TABLE shop.carts (id int PRIMARY KEY)")
             await _expect(watcher, "schema-differs", 2)
             await self.write("isolated")
@@ -194,13 +204,25 @@ class Drill:
             await self.write("lost")
             delay = "-Dcassandra.ring_delay_ms=12000"  # It must see all heartbeats in this time.
             servers.add(5, "r2", "dc1", option, delay, auto_bootstrap=True, initial_token=None)
+            await watcher.until(
+                "a warning about the new node",
+                lambda: any(host(5) in f.next_step for f in watcher.view.troubles),
+                WITHIN_S,
+            )
             await _expect(watcher, "joining", 5)
             await self.record("replacing", 1, 2, 3)
             await asyncio.to_thread(servers.wait_for_clients, 5)
             await watcher.until("healthy", lambda: watcher.is_healthy(4), WITHIN_S)
+            await _expect(watcher, "repair-due", 5)
             await asyncio.to_thread(servers.nodetool, 5, "repair", "--full", "shop")
             await self.verify(watcher, 5, ONE)
             await self.record("replaced")
+
+
+def _marks_down(watcher: Watcher, subject: int, *observers: int) -> bool:
+    """Return whether the failure detectors of some nodes have marked another node as down."""
+    nodes = (watcher.view.nodes[NodeId(host(number))] for number in observers)
+    return all(node.beliefs[NodeId(host(subject))].state is MemberState.DEAD for node in nodes)
 
 
 async def _expect(watcher: Watcher, subcode: str, *numbers: int) -> Finding:

@@ -92,6 +92,14 @@ class Recorded:
         self.nodes, self.at = case["nodes"], max(self.at, case["at"])
         self._began = self.at
 
+    def stop_heartbeat(self, member: str, *nodes: str) -> None:
+        """Freeze the heartbeat of a member in the gossip state of some nodes."""
+        for node in nodes:
+            tables = self.nodes[node]
+            for row in (row for row in tables[GOSSIP] if row["address"] == member):
+                row["heartbeat"] = self._gossip_row(node, row)["heartbeat"]
+            tables["beating"] = [name for name in tables["beating"] if name != member]
+
     def port(self, node: str) -> int:
         return self._ports.setdefault(node, free_port())
 

@@ -1,4 +1,8 @@
-"""Recorded states of a real cluster, and variations of them. Node N is named 127.0.0.1N."""
+"""Recorded states of a real cluster, and variations of them. Node N is named 127.0.0.1N.
+
+`test_real` records the cases in `FOUR_NODES`. The cases in `TWO_DCS` come from a cluster that also has
+nodes 5, 6 and 7 in dc2, and in which node 8 joins and leaves. `cql.read_tables` recorded them.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from typing import Any
 from tests.tui.engines.cassandra.recorded import GOSSIP, Recorded
 from tests.tui.engines.scenario import Session, scenario
 
-N1, N2, N3, N4, N5 = (f"127.0.0.1{number}" for number in range(1, 6))
+N1, N2, N3, N4, N5, N6, N7, N8 = (f"127.0.0.1{number}" for number in range(1, 9))
 HINTS, STREAMS = "system_views.pending_hints", "system_views.streaming"
 
 
@@ -35,25 +39,36 @@ def set_replication(cluster: Recorded, **factors: str) -> None:
         row["replication"] = {"class": "NetworkTopologyStrategy", **factors}
 
 
-@scenario(
-    **{
-        case: (case,)
-        for case in ("healthy", "killed", "two-down", "isolated", "replacing", "replaced")
-    }
-)
+FOUR_NODES = ("healthy", "killed", "two-down", "isolated", "replacing", "replaced")
+TWO_DCS = {
+    "two-dcs": 0, "window-passed": 0, "hints-paused": 600, "handoff-off": 0, "joining": 0,
+    "join-paused": 0, "join-idle": 300, "join-failed": 0, "stream-stalled": 300,
+    "decommission-failed": 0,
+}  # fmt: skip
+"""The seconds to let pass in each case, so that the adapter's time limits expire."""
+
+
+@scenario(**{case: (case,) for case in (*FOUR_NODES, *TWO_DCS)})
 async def recorded(session: Session, case: str) -> None:
-    await start(session, case).look(8)
+    cluster = start(session, case)
+    cluster.at += TWO_DCS.get(case, 0) * 1_000_000
+    await cluster.look(8)
+
+
+def crash(cluster: Recorded, name: str) -> None:
+    del cluster.nodes[name]
+    cluster.stop_heartbeat(name, *cluster.nodes)
 
 
 @scenario()
 async def failure_while_watching(session: Session) -> None:
-    """Node 4 hangs behind open connections, and its peers report that one after the other."""
+    """Node 4 crashes, and its peers report that much later, one after the other."""
     cluster = start(session, "healthy")
     await cluster.look(3)
-    del cluster.nodes[N4]
-    for tables in cluster.nodes.values():
-        tables["beating"].remove(N4)
-    await cluster.look(30)
+    crash(cluster, N4)
+    await cluster.look(2)
+    await cluster.look(2)
+    await cluster.look(15)
     cluster.push("DOWN", N4, N1)
     await cluster.look()
     cluster.push("DOWN", N4)
@@ -66,26 +81,92 @@ async def failure_while_watching(session: Session) -> None:
 
 
 @scenario()
-async def unreachable_from_here(session: Session) -> None:
+async def split_while_watching(session: Session) -> None:
+    """Node 1 is cut off, and no failure detector has noticed yet. Then node 3 crashes."""
     cluster = start(session, "healthy")
-    del cluster.nodes[N4]
+    await cluster.look(3)
+    isolate(cluster, N1)
     await cluster.look(5)
+    await cluster.look(3)
+    crash(cluster, N3)
+    await cluster.look(2)
+    await cluster.look(3)
 
 
 @scenario()
-async def two_data_centres(session: Session) -> None:
-    cluster = start(session, "killed")
-    for name in (N2, N4):
-        for row in (
-            *rows(cluster, "system.peers_v2", peer=name),
-            *rows(cluster, "system.local", broadcast_address=name),
-        ):
-            row["data_center"] = "dc2"
-    set_replication(cluster, dc1="2", dc2="2")
+async def recent_split(session: Session) -> None:
+    cluster = start(session, "healthy")
+    isolate(cluster, N1)
+    cluster.at += 8_000_000
+    await cluster.look(8)
+
+
+@scenario()
+async def slow_gossip_between_survivors(session: Session) -> None:
+    cluster = start(session, "healthy")
+    await cluster.look(3)
+    crash(cluster, N1)
+    crash(cluster, N3)
+    cluster.stop_heartbeat(N2, N4)
+    await cluster.look(10)
+
+
+@scenario()
+async def hints_for_a_node_that_just_crashed(session: Session) -> None:
+    cluster = start(session, "hints-paused")
+    await cluster.look(5)
+    crash(cluster, N7)
     await cluster.look(5)
 
 
-@scenario(misspelled=({"DC1": "3"},), single=({"dc1": "1"},), transient=({"dc1": "3/1"},))
+def isolate(cluster: Recorded, name: str) -> None:
+    for other in cluster.nodes.keys() - {name}:
+        cluster.stop_heartbeat(name, other)
+        cluster.stop_heartbeat(other, name)
+
+
+@scenario(starting=(0,), disabled=(600,))
+async def client_port_closed(session: Session, uptime_s: int) -> None:
+    cluster = start(session, "healthy")
+    del cluster.nodes[N4]
+    for row in rows(cluster, GOSSIP, address=N4):
+        row["generation"] = cluster.at // 1_000_000 - uptime_s
+    await cluster.look(10)
+
+
+@scenario()
+async def replacement(session: Session) -> None:
+    """Node 5 connects to node 1, joins in place of node 4, and is then repaired."""
+    cluster = start(session, "replacing")
+    for tables in cluster.nodes.values():
+        tables[GOSSIP] = [row for row in tables[GOSSIP] if row["address"] != N5]
+        tables[STREAMS] = []
+    await cluster.look(5)
+    cluster.load("replacing")
+    await cluster.look(5)
+    stale = next(rows(cluster, GOSSIP, address=N4))
+    cluster.load("replaced")
+    repairs = {name: tables[STREAMS] for name, tables in cluster.nodes.items()}
+    for tables in cluster.nodes.values():
+        tables[STREAMS] = []
+    cluster.nodes[N5][GOSSIP] = [
+        *(r for r in cluster.nodes[N5][GOSSIP] if r["address"] != N4),
+        stale,
+    ]
+    await cluster.look(20)
+    (row, *_) = (row for streams in repairs.values() for row in streams)
+    cluster.nodes[N5][STREAMS] = [
+        row | {"operation": "Repair", "status": "success", "last_updated_at": ago(cluster, 0)}
+    ]
+    await cluster.look()
+
+
+@scenario(
+    misspelled=({"DC1": "3"},),
+    five=({"dc1": "5"},),
+    single=({"dc1": "1"},),
+    transient=({"dc1": "3/1"},),
+)
 async def replication(session: Session, factors: dict[str, str]) -> None:
     cluster = start(session, "healthy")
     set_replication(cluster, **factors)
@@ -99,55 +180,33 @@ async def different_tokens(session: Session) -> None:
     await cluster.look(6)
 
 
-@scenario(
-    old=("healthy", "UP", 1, 3_600),
-    many=("killed", "DOWN", 9, 60),
-    expired=("killed", "DOWN", 1, 11_000),
-)
-async def hints(session: Session, case: str, state: str, files: int, age_s: int) -> None:
-    cluster = start(session, case)
-    for tables in cluster.nodes.values():
-        tables[HINTS] = []
-    port = next(rows(cluster, GOSSIP))["port"]
-    cluster.nodes[N1][HINTS] = [
-        {
-            "address": N4,
-            "port": port,
-            "files": files,
-            "oldest": ago(cluster, age_s),
-            "status": state,
-        }
-    ]
-    await cluster.look(5)
-
-
-@scenario(healthy=("healthy",), killed=("killed",))
-async def handoff_disabled(session: Session, case: str) -> None:
-    cluster = start(session, case)
+@scenario()
+async def handoff_disabled_during_outage(session: Session) -> None:
+    cluster = start(session, "killed")
     for row in cluster.nodes[N2]["system_views.settings"]:
         row["value"] = "false" if row["name"] == "hinted_handoff_enabled" else row["value"]
     await cluster.look(5)
+    cluster.load("healthy")
+    await cluster.look(35)
+    cluster.at += 3_600_000_000
+    await cluster.look(2)
 
 
-@scenario(moving=("start", 5), stalled=("start", 900), failed=("failure", 5), idle=("success", 900))
-async def join(session: Session, state: str, idle_s: int) -> None:
-    cluster = start(session, "healthy")
-    for tables in cluster.nodes.values():
-        started = cluster.at // 1_000_000 - 1_000
-        new = {
-            "address": N5,
-            "status_with_port": "BOOT,1",
-            "rpc_ready": None,
-            "generation": started,
-        }
-        tables[GOSSIP].append(tables[GOSSIP][0] | new)
-        tables["beating"].append(N5)
-    cluster.nodes[N1][STREAMS] = [{
-        "operation": "Bootstrap", "status": state, "peers": [f"/{N5}:7000"],
-        "last_updated_at": ago(cluster, idle_s), "bytes_sent": 4_000_000, "bytes_to_send": 9_000_000,
-        "bytes_received": 0, "bytes_to_receive": 0,
-    }]  # fmt: skip
+@scenario()
+async def joining_node_fails(session: Session) -> None:
+    """The peers send no event for a node that doesn't accept clients."""
+    cluster = start(session, "joining")
     await cluster.look(5)
+    cluster.stop_heartbeat(N8, *cluster.nodes)
+    await cluster.look(12)
+
+
+@scenario()
+async def minimal_permissions(session: Session) -> None:
+    cluster = start(session, "healthy")
+    for view in ("internode_outbound", "pending_hints", "streaming", "settings"):
+        cluster.errors[f"system_views.{view}"] = 0x2100, "User monitor has no SELECT permission"
+    await cluster.look(2)
 
 
 @scenario(

@@ -15,9 +15,11 @@ from cluster.membership.members import MemberState, NodeId
 from tests.api.certificates import certificate
 from tests.tui.engines.cassandra import scenarios
 from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER, STARTUP, Recorded
-from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5
+from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
 from tests.tui.engines.scenario import Observation
+from tui.engines.cassandra.replies import ALLOWED
 from tui.sources.polled import read_cluster
+from tui.status.incident_text import found_silent
 
 
 @pytest.fixture
@@ -27,9 +29,9 @@ async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Recorded]:
     await recorded.close()
 
 
-def accusers(seen: Observation, name: str) -> list[str]:
+def accusers(seen: Observation, name: str, state: MemberState = MemberState.DEAD) -> list[str]:
     rows = seen.poll.rows.values()
-    return sorted(r.name for r in rows if r.opinions[NodeId(name)].state is MemberState.DEAD)
+    return sorted(r.name for r in rows if r.opinions[NodeId(name)].state is state)
 
 
 @pytest.mark.parametrize("case", ["healthy", "replaced"])
@@ -52,6 +54,14 @@ async def test_dead_node_still_owns_tokens() -> None:
 async def test_two_dead_nodes_cost_some_ranges_their_quorum() -> None:
     seen = await scenarios.recorded.last("two-down")
     seen.expect("queries-refused/no-quorum", f"{N3} {N4}", "shop", must_start=f"{N3} {N4}")
+    assert [finding.rings for finding in seen.view.troubles] == [("shop", "system_auth")]
+    assert "replace" not in seen.text + "".join(stage.detail for stage in seen.poll.recovery)
+
+
+async def test_earlier_failure_has_no_start_time() -> None:
+    seen = await scenarios.recorded.last("killed")
+    assert seen.finding.since == 0
+    assert all(found_silent(seen.view, incident) for incident in seen.view.incidents)
 
 
 async def test_isolated_node_has_its_own_view() -> None:
@@ -61,53 +71,135 @@ async def test_isolated_node_has_its_own_view() -> None:
     assert (accusers(seen, N2), accusers(seen, N1)) == ([N1, N3, N4], [N2])
 
 
-async def test_replacement_is_a_running_stage() -> None:
-    seen = await scenarios.recorded.last("replacing")
-    assert [(s.subject, s.state) for s in seen.poll.recovery] == [(N4, "running"), (N4, "manual")]
-    assert N5 in seen.finding.next_step
+async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
+    connected, streaming, joined, repaired = await scenarios.replacement.run()
+    assert N5 in connected.finding.next_step
+    assert N5 in connected.finding.short_step
+    assert [(s.subject, s.state) for s in streaming.poll.recovery] == [
+        (N4, "running"),
+        (N4, "manual"),
+    ]
+    assert joined.status.fine
+    assert "repair --full" in joined.home(120)[1]
+    assert accusers(joined, N4, MemberState.LEFT) == [N1, N2, N3, N5]
+    joined.expect("recovery-progress/repair-due", N5, N4)
+    assert [(s.state, N5 in s.detail) for s in joined.poll.recovery] == [("manual", True)]
+    assert not repaired.diagnoses
+    assert [stage.state for stage in repaired.poll.recovery] == ["done"]
 
 
-async def test_events_are_each_nodes_own_verdict() -> None:
-    _, silent, first, agreed, late, back = await scenarios.failure_while_watching.run()
+async def test_crash_is_estimated_until_each_node_reports_its_own_verdict() -> None:
+    (
+        _,
+        refused,
+        early,
+        silent,
+        first,
+        agreed,
+        late,
+        back,
+    ) = await scenarios.failure_while_watching.run()
+    refused.expect("member-away/client-port-closed", N4)
+    assert accusers(early, N4, MemberState.SUSPECT) == [N1, N2, N3]
+    assert early.diagnoses == ["copies-missing/dead-owner"]
     assert [accusers(seen, N4) for seen in (silent, first, agreed)] == [[], [N1], [N1, N2, N3]]
     assert "copies-missing/hint-window-passed" not in agreed.diagnoses
     assert "copies-missing/hint-window-passed" in late.diagnoses
     assert back.status.fine
+    assert back.diagnoses == ["recovery-progress/repair-due"]
 
 
-async def test_member_with_a_heartbeat_is_not_down() -> None:
-    seen = await scenarios.unreachable_from_here.last()
-    assert not accusers(seen, N4)
-    assert not any(finding.alarm for finding in seen.view.troubles)
+async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
+    _, normal_gap, split, *worse = await scenarios.split_while_watching.run()
+    assert normal_gap.status.fine
+    for seen in (split, *worse, await scenarios.recent_split.last()):
+        assert seen.diagnoses[0] == "queries-refused/no-quorum"
+        assert "links-missing/up-down-differ" in seen.diagnoses
+        assert N1 not in seen.finding.nodes  # The worst effect is on the clients of node 1.
 
 
-async def test_local_quorum_is_checked_for_each_data_centre() -> None:
-    seen = await scenarios.two_data_centres.last()
-    seen.expect("queries-refused/no-local-quorum", N4, "100%", "dc2", must_start=N4)
-    assert "queries-refused/no-quorum" not in seen.diagnoses
+async def test_slow_gossip_between_survivors_is_not_a_split() -> None:
+    seen = await scenarios.slow_gossip_between_survivors.last()
+    assert [(f.subcode, f.nodes) for f in seen.view.troubles] == [("no-quorum", (N1, N3))]
+
+
+async def test_hints_are_not_shown_as_in_delivery_to_a_crashed_node() -> None:
+    before, after = await scenarios.hints_for_a_node_that_just_crashed.run()
+    assert before.poll.rows[NodeId(N5)].hints
+    assert not after.poll.rows[NodeId(N5)].hints
+
+
+@pytest.mark.parametrize("variant", ["starting", "disabled"])
+async def test_member_that_refuses_clients_is_an_alarm_but_not_down(variant: str) -> None:
+    seen = await scenarios.client_port_closed.last(variant)
+    seen.expect("member-away/client-port-closed", N4, "enablebinary")
+    assert accusers(seen, N4, MemberState.ALIVE) == [N1, N2, N3]
+
+
+async def test_shares_equal_those_of_the_queries_that_failed() -> None:
+    """Of 500 real queries, 23.0% failed at QUORUM, and all failed at LOCAL_QUORUM in dc2."""
+    seen = await scenarios.recorded.last("two-dcs")
+    everywhere, local = seen.view.troubles[:2]
+    assert (everywhere.subcode, everywhere.nodes) == ("no-quorum", (N3, N6, N7))
+    assert "23% of shop" in everywhere.impact
+    assert (local.subcode, local.nodes, local.rings[0]) == ("no-local-quorum", (N6, N7), "shop")
+    assert "100%" in local.impact
+
+
+async def test_repair_stays_due_for_an_hour_after_an_outage_without_hints() -> None:
+    down, back, later = await scenarios.handoff_disabled_during_outage.run()
+    assert down.diagnoses == ["copies-missing/dead-owner", "copies-missing/handoff-disabled"]
+    back.expect("recovery-progress/repair-due", N4, "repair --full")
+    assert not later.diagnoses
+
+
+async def test_hints_can_be_disabled_for_one_data_centre() -> None:
+    seen = await scenarios.recorded.last("handoff-off")
+    steps = {f.nodes: f.next_step for f in seen.view.troubles if f.subcode == "handoff-disabled"}
+    assert "enablehintsfordc dc2" in steps[(N1,)]
+    assert "enablehandoff" in steps[(N2,)]
+
+
+@pytest.mark.parametrize("case", ["join-paused", "join-idle", "join-failed", "stream-stalled"])
+async def test_join_is_repeated_with_the_option_that_cassandra_5_requires(case: str) -> None:
+    seen = await scenarios.recorded.last(case)
+    assert f"{N8} with -Dcassandra.reset_bootstrap_progress=true" in seen.finding.next_step
 
 
 @pytest.mark.parametrize(
     ("name", "variant", "diagnoses", "fine"),
     [
         ("replication", "misspelled", ["queries-refused/too-few-nodes"], False),
+        ("replication", "five", ["replicas-reduced/too-few-nodes"], True),
         ("replication", "single", ["uneven-ownership/tokens"], True),
         ("different_tokens", "", ["owners-disagree/token-maps-differ"], False),
-        ("hints", "old", ["copies-missing/hints-pile-up"], False),
-        ("hints", "many", ["copies-missing/dead-owner", "copies-missing/hints-pile-up"], False),
-        ("hints", "expired", ["copies-missing/hint-window-passed"], False),
-        ("handoff_disabled", "healthy", ["hints-waiting/handoff-disabled"], True),
-        ("handoff_disabled", "killed", ["copies-missing/handoff-disabled"], False),
-        ("join", "moving", ["slots-moving/joining"], True),
-        ("join", "stalled", ["move-stuck/stream-stuck"], False),
-        ("join", "failed", ["move-stuck/join-stuck"], False),
-        ("join", "idle", ["move-stuck/join-stuck"], False),
+        ("recorded", "hints-paused", ["copies-missing/hints-pile-up"], False),
+        (
+            "recorded",
+            "window-passed",
+            ["copies-missing/hint-window-passed", "copies-missing/hints-pile-up"],
+            False,
+        ),
+        (
+            "recorded",
+            "handoff-off",
+            ["hints-waiting/handoff-disabled", "uneven-ownership/tokens"],
+            True,
+        ),
+        ("recorded", "joining", ["slots-moving/joining"], True),
+        ("recorded", "join-paused", ["move-stuck/join-stuck"], False),
+        ("recorded", "join-idle", ["move-stuck/join-stuck"], False),
+        ("recorded", "join-failed", ["not-started/join-failed"], True),
+        ("recorded", "stream-stalled", ["move-stuck/stream-stuck"], False),
+        ("recorded", "decommission-failed", ["move-stuck/decommission-stuck"], False),
+        ("joining_node_fails", "", ["move-stuck/join-stuck"], False),
     ],
 )
 async def test_diagnoses(name: str, variant: str, diagnoses: list[str], fine: bool) -> None:
     seen = await getattr(scenarios, name).last(variant)
     assert {*diagnoses} <= {*seen.diagnoses}
     assert seen.status.fine == fine
+    assert all(0 < len(f.short_step) <= 60 for f in seen.view.troubles if f.alarm)
 
 
 async def test_what_cannot_be_checked_is_listed() -> None:
@@ -115,6 +207,7 @@ async def test_what_cannot_be_checked_is_listed() -> None:
     assert [check.subject for check in denied.poll.skipped_checks] == [scenarios.HINTS]
     assert not granted.poll.skipped_checks
     assert (await scenarios.replication.last("transient")).poll.skipped_checks
+    assert len((await scenarios.minimal_permissions.last()).poll.skipped_checks) == 1
 
 
 @pytest.mark.parametrize(
@@ -147,6 +240,7 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
         "system_views.gossip_info", "system_views.internode_outbound", "system_views.pending_hints",
         "system_views.streaming",
     }  # fmt: skip
+    assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
     # Each node gets four statements per poll, and four more after 0, 3 and 33 seconds.
     assert len(queries) == 4 * (4 * 35 + 4 * 3)
 
@@ -162,6 +256,31 @@ async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -
     assert untrusted.failure is not None
     assert untrusted.failure.kind == "tls"
     assert not cluster.requests
+
+
+async def test_missing_client_certificate_is_a_tls_error(cluster: Recorded, tmp_path: Path) -> None:
+    cert, key = certificate(tmp_path)
+    cluster.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    cluster.tls.load_cert_chain(cert, key)
+    cluster.tls.load_verify_locations(cert)
+    cluster.tls.verify_mode = ssl.CERT_REQUIRED
+    cluster.options = f"?cacert={cert}&cert={cert}&key={key}"
+    assert (await cluster.look()).status.fine
+    result = await read_cluster(
+        f"cassandras://monitor@127.0.0.1:{cluster.port(N1)}?cacert={cert}", 0
+    )
+    assert result.failure is not None
+    assert result.failure.kind == "tls"
+
+
+async def test_empty_password_is_not_sent(
+    cluster: Recorded, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("CASSANDRA_PASSWORD")
+    failure = (await cluster.look()).failure
+    assert failure is not None
+    assert failure.kind == "auth"
+    assert [opcode for opcode, _ in cluster.requests] == [STARTUP]
 
 
 async def test_other_server_is_recognized() -> None:

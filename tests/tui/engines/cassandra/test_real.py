@@ -34,6 +34,7 @@ def drill(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Drill]:
 async def test_real_cluster(drill: Drill) -> None:
     """All steps are in one test, because starting the nodes takes longer than any step."""
     await drill.check_access()
+    await drill.check_closed_client_port()
     await drill.check_typed_keys()
     await drill.compare_with_nodetool("shop")
     await drill.kill_and_pause()
