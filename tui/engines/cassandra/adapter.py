@@ -27,7 +27,7 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient
 from tui.engines.cassandra.connection import Access
-from tui.engines.cassandra.liveness import CONFIRM_US, Estimator
+from tui.engines.cassandra.liveness import Estimator
 from tui.engines.cassandra.placement import Factors, TokenOwner, place
 from tui.engines.cassandra.recovery import Recovery
 from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, micros
@@ -39,8 +39,8 @@ from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import joined, size
 
 PORT: Final = 9042
-FIRST_REPORT_US: Final = CONFIRM_US + 1_000_000
-"""Microseconds for which the first report waits for estimates."""
+FIRST_POLLS_MAX: Final = 8
+"""Maximum number of additional polls, at the fast interval, before the first report."""
 RECOVERY_NOTES: Final = (
     ("once the network heals", "the nodes reconnect and deliver their hints automatically"),
 )
@@ -67,8 +67,6 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         """The client address of each current or former member. A replaced node disappears from
         gossip without the status LEFT.
         """
-        self._first_reply_at = 0
-        self._has_reported = False
 
     def connect(self, endpoint: Endpoint[NodeReport]) -> CassandraClient:
         return CassandraClient(endpoint.address, self._access, endpoint.report_change)
@@ -156,7 +154,16 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         return state
 
     async def report(self, responded: Sequence[Endpoint[NodeReport]], every_us: int) -> Poll:
-        state = self._update_state()
+        is_first, state = self._state is None, self._update_state()
+        # Without these polls, an earlier failure would appear to happen after the first report.
+        for _ in range(FIRST_POLLS_MAX if is_first else 0):
+            if state is None or not state.has_pending_estimate:
+                break
+            self.poller.stay_fast(self.schedule.slow_s)
+            await self.wait()
+            await self.poller.poll()
+            responded = [e for e in self.poller.endpoints if e.error is None]
+            state = self._update_state()
         if state is None:
             return await super().report(responded, every_us)
         # The first response includes a login, which can take seconds on a busy node.
@@ -164,13 +171,6 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             e.pending and e.reply is None and not e.failures and e.id not in state.down
             for e in self.poller.endpoints
         )
-        if not self._has_reported:
-            # An earlier failure would otherwise appear to happen while the nodes are being polled.
-            self._first_reply_at = self._first_reply_at or state.at
-            if state.has_pending_estimate and state.at - self._first_reply_at < FIRST_REPORT_US:
-                return Poll(state.at, every_us, {}, unsettled=True, measures=True)
-            self._has_reported = True
-            responded = [e for e in self.poller.endpoints if e.error is None]
         poll = await super().report(responded, every_us)
         # Gossip takes seconds, so a one-shot command needs the longer time limit of a measurement.
         measures = poll.unsettled or state.has_pending_estimate or is_waiting

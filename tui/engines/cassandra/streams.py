@@ -124,10 +124,11 @@ def _check_failed(state: ClusterState) -> Iterator[Finding]:
     """Report failed streams that have left a join or a decommission unfinished."""
     latest: dict[tuple[NodeId, str | None], StreamRow] = {}
     """The last stream of each operation, by the node that joins or leaves."""
-    for name, peers, row in sorted(state.streams(), key=lambda entry: entry[2].last_updated_at):
+    moves = (entry for entry in state.streams() if entry[2].operation in (BOOTSTRAP, DECOMMISSION))
+    for name, peers, row in sorted(moves, key=lambda entry: entry[2].last_updated_at):
         if row.operation == DECOMMISSION:
             latest[name, row.operation] = row
-        elif row.operation == BOOTSTRAP and row.failed:
+        elif row.failed:
             latest |= {(peer, row.operation): row for peer in peers}
     for (name, operation), row in sorted(latest.items(), key=lambda entry: entry[0][0]):
         age_us, member = max(0, _idle_us(state, row)), state.gossip.get(name)

@@ -83,9 +83,13 @@ class Recorded:
         self._differ = PollDiffer(1)
         self._adapter: CassandraAdapter | None = None
         patch.setattr(clock, "now", lambda: self.at)
+        patch.setattr(CassandraAdapter, "wait", lambda _: self._pass_second())
         patch.setenv("CASSANDRA_PASSWORD", PASSWORD)
         # The long patience makes the results independent of the machine's load.
         reschedule(patch, CassandraAdapter, retry_s=0, patience_s=10, overdue_s=10, timeout_s=10)
+
+    async def _pass_second(self) -> None:
+        self.at += 1_000_000
 
     def load(self, name: str) -> None:
         case = read_case(name)

@@ -58,8 +58,12 @@ async def test_two_dead_nodes_cost_some_ranges_their_quorum() -> None:
     assert "replace" not in seen.text + "".join(stage.detail for stage in seen.poll.recovery)
 
 
-async def test_earlier_failure_has_no_start_time() -> None:
-    seen = await scenarios.recorded.last("killed")
+async def test_first_poll_reports_an_earlier_failure_without_a_start_time(
+    cluster: Recorded,
+) -> None:
+    cluster.load("killed")
+    seen = await cluster.look()
+    assert seen.diagnoses == ["copies-missing/dead-owner"]
     assert seen.finding.since == 0
     assert all(found_silent(seen.view, incident) for incident in seen.view.incidents)
 
