@@ -6,11 +6,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.findings import Finding
+from cluster.snapshot import HintCount
 from tests.tui.observed_cluster import NAMES, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.named_ring_text import rings_json, rings_text
 from tui.cli.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
 from tui.cli.status_text import diagnosis_key, status, status_text
+from tui.status.restarts import restart_blocker
 from tui.view.key_hashes import key_problem
 from tui.view.murmur3 import cassandra_position
 
@@ -42,6 +44,21 @@ def test_member_that_owns_nothing_is_listed() -> None:
     notice = Finding("owns-nothing", f"{D} owns no shards", nodes=(D,), alarm=False)
     cluster = cluster_with(notice)
     assert "\n".join(status_text(status(cluster.view, cluster.at))).count(notice.impact) == 1
+
+
+def test_next_step_of_a_notice_is_printed() -> None:
+    notice = Finding("not-started", f"{D} failed to join", alarm=False, next_step="resume the join")
+    cluster = cluster_with(notice)
+    assert "\n".join(status_text(status(cluster.view, cluster.at))).count(notice.next_step) == 1
+
+
+def test_rolling_restart_waits_for_pending_hints() -> None:
+    cluster = cluster_with()
+    assert not restart_blocker(cluster.view, cluster.at)
+    cluster.overrides = {A: {"hints": (HintCount(B, 2, cluster.at),)}}
+    cluster.poll(4)
+    assert status(cluster.view, cluster.at).fine
+    assert B in restart_blocker(cluster.view, cluster.at)
 
 
 def test_watch_prints_a_new_next_step_but_not_a_new_count() -> None:

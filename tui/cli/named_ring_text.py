@@ -85,7 +85,8 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
     check_key(chosen, key)
     for ring in chosen:
         status, layout = ring_status(view, now, ring), ring.layout
-        down = availability(view, now, layout).down
+        state = availability(view, now, layout)
+        down = frozenset[NodeId]() if state.side else state.down  # Each side has its own owners.
         lines += [*([""] if lines else []), ring_line(status, name)]
         if key is not None:
             lines.append(_key_line(ring, key, down))

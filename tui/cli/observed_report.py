@@ -20,7 +20,7 @@ from tui.status.observed import (
     plural,
     process_list,
 )
-from tui.view.format import counted, size
+from tui.view.format import counted, joined, size
 from tui.view.model import ClusterView
 from tui.view.ring_ranges import differing_fraction, shares
 
@@ -149,6 +149,8 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
         parts.append(f"{percent(state.unserved.fraction)} with no {terms.replica} up")
     if state.degraded.ranges:
         parts.append(f"{percent(state.degraded.fraction)} with {plural(terms.replica)} down")
+    if state.side and len(parts) > 2:
+        parts[-1] += f" for the clients of {joined(state.side)}"
     return NamedRingStatus(
         kind=terms.ring,
         names=list(ring.names),
