@@ -1007,6 +1007,8 @@ class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
     """Time of the node's last response to a polling observer, or to another node if it never
     responded to the observer. 0 if unknown.
     """
+    failure: str = ""
+    """The kind of a failed poll, such as "timeout" or "auth". Empty if unknown."""
 
 
 class WindowTried(Struct, frozen=True, array_like=True, tag="window.try"):

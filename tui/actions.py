@@ -20,7 +20,9 @@ from tui.keys import is_isolated
 from tui.view.model import ClusterView
 
 WAITING_MAX: Final = 4
-READ_ONLY_VIEW: Final = "This view is read-only. Faults need the demo, sim or inspect --faults."
+READ_ONLY_VIEW: Final = (
+    "This view is read-only. Faults need masterless nodes: demo, sim or --faults."
+)
 SHOWING_PAST: Final = "Nothing was done, because the display shows the past. Press L for live."
 NO_PROCESS: Final = "The dashboard didn't start these nodes, so it can only cut links (i, :cut)."
 BUSY: Final = "Earlier faults are still being injected. Try again in a moment."

@@ -145,7 +145,12 @@ def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
     if not text.startswith(tuple(scene.view.nodes)):
         text = capitalized(text)
     yield from _paragraph(mark, text, "", width, target)
-    yield from _paragraph(("  → ", "accent"), finding.next_step, "accent", width, target)
+    # A shorter step is better than an option that is broken across lines.
+    steps = filter(None, (finding.next_step, finding.first_step, finding.short_step))
+    whole = (s for s in steps if max(map(len, _breakable(s, width - 4).split(" "))) <= width - 4)
+    yield from _paragraph(
+        ("  → ", "accent"), next(whole, finding.next_step), "accent", width, target
+    )
 
 
 def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Finding:

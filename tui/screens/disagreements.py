@@ -151,5 +151,5 @@ def _duration_text(scene: Scene, us: int) -> str:
 
 def _summary(period: Disagreement, width: int) -> str:
     about = f"about {counted(len(period.subjects), 'node')}"
-    variants = [period.text or "views differ", f"views differ {about}", about]
+    variants = [period.text or "views differ", f"views differ {about}", "views differ"]
     return first_fitting(variants, width) or fit(variants[0], width)

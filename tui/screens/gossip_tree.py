@@ -23,7 +23,7 @@ from tui.screens.parts import state_glyph
 from tui.screens.wrapping import wrap
 from tui.status.agreement import Agreement, agreement, suspected_by_majority
 from tui.status.event_log import belief_text
-from tui.status.external_systems import engine_info, has_suspect_state
+from tui.status.external_systems import engine_info, has_suspect_state, never_responded
 from tui.status.metrics import GossipForecast, gossip_forecast
 from tui.view.format import counted, duration, latency, listed
 from tui.view.model import Belief, Memo
@@ -101,7 +101,12 @@ def _news_about(
     unaware = tuple(observer for observer in subject.late if observer not in ignored)
     # External systems don't report the age of beliefs that are older than the first poll.
     undated = engine_info(scene.view) is not None and all(b.via == "boot" for _, b in holders)
-    if undated or not holders or len(holders) + len(unaware) < 2:
+    if (
+        undated
+        or never_responded(scene.view, name)
+        or not holders
+        or len(holders) + len(unaware) < 2
+    ):
         return None
     return News(name, dict(sorted(holders, key=lambda item: (item[1].since, item[0]))), unaware)
 

@@ -44,7 +44,8 @@ def membership_rows(scene: Scene, width: int) -> int:
 
 
 def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    members = summarize_members(scene, max(4, box.width // 5))
+    # Short names leave room for the details that the owners of a named ring report.
+    members = summarize_members(scene, max(4, box.width // (7 if scene.view.observed.rings else 5)))
     names = [node.name for node in filtered_nodes(scene)]
     one_row_each = len(names) <= box.height - 2
     as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= box.height - 3
@@ -80,6 +81,8 @@ def _status(members: Members) -> tuple[tuple[str, ...], str]:
     roles = {state.role for state in states if not state.well}
     if not states or (roles and roles <= {"joining"}):
         mark, role = glyphs.joining, "muted"
+    elif not roles and any(members.judged.subjects[n].accusers for n in members.judged.apart):
+        return (f"{glyphs.suspect} views differ",), "warn"
     elif not roles:
         mark, role = glyphs.yes, "good"
     else:

@@ -36,7 +36,7 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
     inner = paint_panel(frame, box, "Peers", tab="matrix", status=["last report"] * (not live))
     if inner.height < 1 or inner.width < 29:
         return
-    peers = [peer for peer in scene.view.nodes.values() if peer is not node]
+    peers = [peer for peer in scene.view.nodes.values() if peer.name != node.name]
     if not peers:
         frame.text(inner.x, inner.y, "This node has no peers.", "faint")
         return

@@ -30,7 +30,7 @@ from tui.status.external_systems import engine_info, has_suspect_state, with_adv
 from tui.status.incident_text import found_silent
 from tui.status.masters import architecture_of
 from tui.view.format import counted, duration, joined
-from tui.view.model import Memo
+from tui.view.model import Memo, NodeView
 
 RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""
@@ -96,7 +96,7 @@ _TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTerms]] = {
         "closes or a timeout expires."),
     "dead": StageTerms(
         "Dead", ("peers detect the failure", "peers detect it", "detected"),
-        "One node has detected the failure of {node}. The stage ends when every live node has detected it."),
+        "The failure of {node} has been detected. The stage ends when every live node has detected it."),
     "promoted": StageTerms(
         "Failover", ("a leader is elected", "election"),
         "The leader is unreachable. Writes fail until another node has been elected in its place."),
@@ -466,9 +466,24 @@ _FAULT_LABELS: Final = {
 }
 
 
+def _kept_responding(node: NodeView, incident: Incident) -> bool:
+    """Return whether a polled node still responded after its peers had marked it as dead."""
+    dead_at = incident.stage("dead").began
+    is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
+    return (
+        bool(dead_at)
+        and is_unbroken
+        and node.epoch == incident.epoch
+        and dead_at < node.reported_at
+    )
+
+
 def fault_label(scene: Scene, incident: Incident) -> str:
     """Return a label for the event that started an incident, such as "n3 killed". The caller can
     append a time.
     """
     unknown = "{} found down" if found_silent(scene.view, incident) else "{} went silent"
+    node = scene.view.nodes.get(incident.subject)
+    if node is not None and node.telling is not None and _kept_responding(node, incident):
+        unknown = "{} found cut off" if found_silent(scene.view, incident) else "{} cut off"
     return _FAULT_LABELS.get(incident.fault, unknown).format(incident.subject)

@@ -60,11 +60,7 @@ def run_checks(
     reported = [finding for finding in view.troubles if finding.alarm]
     own = _data_loss_alarms(view, now)
     if not judged.observers:
-        return [
-            *reported,
-            *own,
-            Finding("nobody-reports", "no node is reporting", subcode="no-reports"),
-        ]
+        return [*reported, *own, _no_reports_alarm(view)]
     own += check_network(view, judged)
     own += present(
         check_key_availability(view, judged, now) or check_failing_operations(view, judged, now),
@@ -469,3 +465,14 @@ def _has_agreed_master(view: ClusterView, now: int) -> bool:
     acting = leaders(view, now)
     masters = {n.rule.master for n in view.nodes.values() if is_live(n, now)}
     return len(acting) == 1 and masters == set(acting)
+
+
+def _no_reports_alarm(view: ClusterView) -> Finding:
+    """Return the alarm for a cluster without reports, with the latest polling error as its cause."""
+    alarm = Finding("nobody-reports", "no node is reporting", subcode="no-reports")
+    last = max(view.nodes.values(), key=lambda node: node.silent_at, default=None)
+    if last is None or not last.poll_error:
+        return alarm
+    steps = {"refused": "start the nodes", "auth": "check the user name and the password"}
+    step = steps.get(last.poll_failure, "check that the nodes are running and reachable")
+    return replace(alarm, cause=last.poll_error, next_step=step)

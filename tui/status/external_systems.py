@@ -22,6 +22,8 @@ from tui.status.finding_text import describe
 from tui.view.format import Phrase, joined
 from tui.view.model import Belief, ClusterView, NodeView
 
+FIRST_POLLS_US: Final = 5_000_000
+"""Time after the first poll in which a problem can be found that began before it."""
 UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
     "ring": "{} has no ring, because its members own no partitions.",
     "keys": "{} doesn't report a key count.",
@@ -116,6 +118,19 @@ def trouble_text(trouble: Finding, age: str = "") -> str:
     no owner".
     """
     return describe(trouble, age)
+
+
+def first_poll_at(view: ClusterView) -> int:
+    """Return the time of the oldest snapshot of a node, or 0 if no node has responded."""
+    return min((node.told_from for node in view.nodes.values() if node.told_from), default=0)
+
+
+def never_responded(view: ClusterView, name: NodeId) -> bool:
+    """Return whether a node of an external system has failed every poll since the first."""
+    node = view.nodes.get(name)
+    if node is None or node.reported_at or not node.silent_at:
+        return False
+    return node.silent_at <= first_poll_at(view) + FIRST_POLLS_US
 
 
 def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:

@@ -103,7 +103,7 @@ class RingAvailability(NamedTuple):
     down: frozenset[NodeId]
     """The members that aren't serving, or that `side` can't reach."""
     side: tuple[NodeId, ...] = ()
-    """The side of a network split that the counts describe. Empty if the cluster isn't split."""
+    """The nodes whose view the counts describe. Empty if all running nodes reach each other."""
 
 
 def range_level(layout: RingLayout, index: int, live: int) -> int:
@@ -128,12 +128,13 @@ def availability(
     if members.isdisjoint(view.nodes):
         return _availability(layout, members, ())
     idle = out_of_service(view)
-    sides = [side for side in judged.parted if not members.isdisjoint(side)]
+    views = _VIEWS.get(view, now, lambda: _distinct_views(view, judged))
+    sides = [side for side in views if not members.isdisjoint(side)]
     if not sides:
         up = frozenset(name for name, node in view.nodes.items() if serves(node, judged))
         return _availability(layout, up - idle, ())
     chosen = [side for side in sides if seen_from in side] or sides
-    states = (_availability(layout, _reached(view, judged, side) - idle, side) for side in chosen)
+    states = (_availability(layout, views[side] - idle, side) for side in chosen)
     return max(states, key=lambda state: (state.unserved.fraction, state.critical.fraction))
 
 
@@ -142,20 +143,26 @@ def out_of_service(view: ClusterView) -> frozenset[NodeId]:
     return frozenset(name for finding in view.troubles for name in finding.out_of_service)
 
 
-def _reached(view: ClusterView, judged: Agreement, side: tuple[NodeId, ...]) -> frozenset[NodeId]:
-    """Return the nodes that one side of a split can reach.
+_VIEWS: Final = Memo[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
 
-    A node that is slow to respond to polls belongs to no side. It counts as reachable if a node of
-    this side considers it alive.
+
+def _distinct_views(
+    view: ClusterView, judged: Agreement
+) -> dict[tuple[NodeId, ...], frozenset[NodeId]]:
+    """Group the live nodes by the peers that they can reach, and return those peers for each group.
+
+    The result is empty unless a running node is cut off from some peer. A node that is only slow to
+    respond to polls is reachable for every node that considers it alive.
     """
-    slow = (
-        name
-        for observer in side
-        for name, belief in view.nodes[observer].beliefs.items()
-        if belief.state is MemberState.ALIVE and name not in judged.observers
-    )
-    known = (view.nodes[name] for name in slow if name in view.nodes)
-    return frozenset((*side, *(n.name for n in known if not n.mute and n.process != "gone")))
+    if not judged.parted and not any(judged.subjects[n].accusers for n in judged.observers):
+        return {}
+    running = {name for name, n in view.nodes.items() if not n.mute and n.process != "gone"}
+    groups: dict[frozenset[NodeId], list[NodeId]] = {}
+    for name in judged.observers:
+        beliefs = view.nodes[name].beliefs.items()
+        alive = (peer for peer, belief in beliefs if belief.state is MemberState.ALIVE)
+        groups.setdefault(frozenset((name, *running.intersection(alive))), []).append(name)
+    return {tuple(names): reached for reached, names in groups.items()}
 
 
 @lru_cache(maxsize=256)

@@ -660,7 +660,11 @@ def _describe_rejoins(now: int, back: list[Incident]) -> str:
     """Describe when each node rejoined."""
     ended = {i.subject: i.stage("back").ended for i in back}
     ages = [
-        f"{name} rejoined {duration(now - at)} ago" if at else f"{name} is rejoining"
+        f"{name} is rejoining"
+        if not at
+        else f"{name} has just rejoined"
+        if now - at < 1_000
+        else f"{name} rejoined {duration(now - at)} ago"
         for name, at in ended.items()
     ]
     return "; ".join(ages)

@@ -173,7 +173,7 @@ async def test_save_shortcuts_write_files_and_report_their_paths(
         await see_cluster(pilot)
         await pilot.press("S")
         await see_notice(pilot, "./masterless-", ".svg")
-        await see(pilot, lambda: len(made(tmp_path, "-home.svg")) == 1)
+        await see(pilot, lambda: len(made(tmp_path, "-overview.svg")) == 1)
         await pilot.press("R")
         await see_notice(pilot, "./masterless-", ".rec")
     (svg,) = made(tmp_path, ".svg")

@@ -22,7 +22,7 @@ ENTRIES: Final = (
     E(("its own ring", "differs", "nodes differ", "same owners"),
       "Each node keeps its own layout of the ring. The most common one is drawn, and the others are compared with it.",
       screens=("ring",)),
-    E(("via", "for requests via", "other side"),
+    E(("via", "for requests via"),
       "During a split, the figures apply to the clients of one side. The worst side is shown unless you select a node.",
       screens=_PICTURE),
     E(("not serving",), "The node is running, but its replicas serve no requests, for example in maintenance mode.",

@@ -9,7 +9,7 @@ from tui.screens.events import paint_events_panel
 from tui.screens.node_data import engine_fields
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
-from tui.screens.parts import filtered_nodes, visible_names
+from tui.screens.parts import filtered_nodes, rows_around
 from tui.screens.ring_state import node_labels
 from tui.status.agreement import is_live
 from tui.status.coverage import node_states
@@ -32,7 +32,7 @@ def paint_overview_panels(frame: Frame, scene: Scene, box: Box) -> None:
 def _paint_figures(frame: Frame, scene: Scene, box: Box) -> None:
     everyone = [node.name for node in filtered_nodes(scene)]
     rows = max(1, box.height - 3)
-    names = visible_names(everyone, scene.selected, rows + (len(everyone) > rows + 1))[:rows]
+    names = rows_around(everyone, scene.selected, rows)
     hidden = len(everyone) - len(names)
     inner = paint_panel(
         frame,

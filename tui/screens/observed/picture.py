@@ -297,6 +297,8 @@ def _is_shaped(scene: Scene) -> bool:
 def _legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[StyledText]:
     terms, rings = ring.layout.terms, scene.view.observed.rings
     entries: list[StyledText] = []
+    if scene.ring and not any(scene.ring in each.names for each in rings):
+        entries.append([(f"{shorten(scene.ring, 16)} is gone", "warn")])
     if not ring.agreed and state.critical.ranges:
         entries.append([(f"{SETS[scene.glyphs].differs} {agreement_text(ring)}", "warn")])
     if len(rings) > 1:

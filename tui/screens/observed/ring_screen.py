@@ -10,6 +10,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.cluster_picture import DRAWING_MIN
 from tui.screens.observed.picture import (
     marked_range,
     paint_named_ring,
@@ -20,7 +21,7 @@ from tui.screens.observed.picture import (
 )
 from tui.screens.observed.ranges import paint_ranges_panel, range_role
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
-from tui.screens.parts import visible_names
+from tui.screens.parts import rows_around
 from tui.screens.ring_state import node_labels, ring_state, shorten
 from tui.screens.wrapping import wrap
 from tui.status.observed import (
@@ -57,6 +58,9 @@ _LIST_ROWS: Final = 6
 def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> None:
     owner_rows = len(_table_names(ring)) + 3
     top, owners = body.split_bottom(min(owner_rows, max(6, body.height * 2 // 5)))
+    if top.height < DRAWING_MIN[1] + 2:
+        paint_owners_panel(frame, scene, body, ring)
+        return
     paint_owners_panel(frame, scene, owners, ring)
     if body.width < _TWO_COLUMNS:
         paint_named_ring(frame, scene, top, ring, None)
@@ -93,7 +97,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     """
     layout, everyone = ring.layout, _table_names(ring)
     rows = max(1, box.height - 3)
-    names = visible_names(everyone, scene.selected, rows + (len(everyone) > rows + 1))
+    names = rows_around(everyone, scene.selected, rows)
     hidden = len(everyone) - len(names)
     inner = paint_panel(
         frame,
@@ -132,7 +136,7 @@ def _state(scene: Scene, name: NodeId, ring: RingAvailability) -> Cell:
     if name in out_of_service(scene.view):
         return f"{SETS[scene.glyphs].suspect} not serving", "warn"
     if is_down and ring.side and state.word == "alive":
-        return f"{SETS[scene.glyphs].suspect} other side", "warn"
+        return f"{SETS[scene.glyphs].suspect} unreachable", "warn"
     role = "bad" if is_down else "muted" if state.word == "alive" else "warn"
     return f"{state.glyph(scene.glyphs)} {state.said}", role
 
