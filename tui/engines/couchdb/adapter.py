@@ -54,7 +54,7 @@ FIRST_ROUND_WAIT_S: Final = 1.0
 ROUND_WAIT_S: Final = 0.05
 FORMER_MEMBERS_MAX: Final = 1_000
 STARTUP_US: Final = 5_000_000
-"""Time after the first poll during which a first reading that is still running isn't reported."""
+"""Time after the first poll during which an unfinished first comparison isn't reported."""
 DATABASES_LISTED: Final = 10
 """Maximum number of databases that the error about an unknown database lists."""
 
@@ -221,7 +221,6 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._differing = lasting + sorted(state.differing.difference(lasting), key=display_order)
 
     def _skipped_checks(self, state: ClusterState, at: int) -> Iterator[SkippedCheck]:
-        is_late = at - self._first_poll_at >= STARTUP_US
         unread: dict[str, list[NodeId]] = {}
         pending = {e.id for e in self.poller.endpoints if e.pending}
         known = {e.id for e in self.poller.endpoints if e.reply}
@@ -231,8 +230,6 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             if error is not None and (name in known or error.kind in ("auth", "tls", "not-ready")):
                 reason = error.detail
             elif error is None and name in pending:
-                if not is_late:
-                    continue
                 reason = "the first poll has not finished"
             else:
                 reason = "no known HTTP address responds; add the address to the list"
@@ -246,6 +243,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         failures = self._copy_reader.failures
         if failed := tuple(name for name in state.replies if name in failures):
             yield SkippedCheck("all shard copies", failures[failed[0]], failed)
+        is_late = at - self._first_poll_at >= STARTUP_US
         if is_late and not self.copies.rounds and not loading and not unread:
             yield SkippedCheck("the shard copies", "they are still being read")
 

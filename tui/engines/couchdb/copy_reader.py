@@ -33,6 +33,7 @@ class CopyReader:
 
     async def advance(self, state: ClusterState, wait_s: float) -> None:
         """Start a round if one is due, and wait up to `wait_s` seconds for the current round."""
+        self._collect()
         if self._task is None:
             plan = self._tracker.plan_round(state.maps, clock.now())
             if plan is None:
@@ -40,7 +41,11 @@ class CopyReader:
             addresses = {name: reply.address for name, reply in state.replies.items()}
             self._task = asyncio.create_task(self._run_round(plan, addresses))
         await asyncio.wait([self._task], timeout=wait_s)
-        if self._task.done():
+        self._collect()
+
+    def _collect(self) -> None:
+        """Release a finished round, and raise its exception if it has one."""
+        if self._task is not None and self._task.done():
             task, self._task = self._task, None
             task.result()
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.membership.members import NodeId
-from cluster.observed import RecoveryStage
+from cluster.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import CopyTracker
 from tui.engines.couchdb.phrases import first_databases, ordered
@@ -149,7 +149,7 @@ class RecoveryMonitor:
                 yield _catch_up_stage(by_node[name])
             elif name in counts:
                 detail = f"Internal replication updates the copies on {name} when it is reachable."
-                yield RecoveryStage(name, CATCH_UP, "waiting", detail, 0, counts[name], "copies")
+                yield _copies_stage(name, "waiting", detail, 0, counts[name])
 
 
 def _find_blockers(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
@@ -173,7 +173,7 @@ def _absence_stage(state: ClusterState, name: NodeId) -> RecoveryStage | None:
     # A node on the larger side of a split has not failed, although it also lacks peers.
     missing = len(state.missing_peers(name))
     if missing and 2 * missing >= len(state.members & state.connected):
-        detail = f"{name} is running. By default, CouchDB tries to reconnect every 37 seconds."
+        detail = f"By default, CouchDB tries to reconnect to {name} every 37 seconds."
         return RecoveryStage(name, RECONNECT, "running", detail)
     return None
 
@@ -182,12 +182,18 @@ def _catch_up_stage(catch_up: CatchUp) -> RecoveryStage:
     name, total = catch_up.node, catch_up.total
     if catch_up.blockers:
         detail = f"The copies on {name} can't be verified without {joined(catch_up.blockers)}."
-        return RecoveryStage(name, CATCH_UP, "waiting", detail, 0, total, "copies")
+        return _copies_stage(name, "waiting", detail, 0, total)
     if catch_up.is_done:
         detail = f"Every copy on {name} has the writes that it missed."
-        return RecoveryStage(name, CATCH_UP, "done", detail, total, total, "copies")
+        return _copies_stage(name, "done", detail, total, total)
     detail = f"The copies on {name} are being compared with the other copies."
     if catch_up.documents:
         detail = f"The copies on {name} still lack {counted(catch_up.documents, 'document')}."
     done = max(0, total - catch_up.remaining)
-    return RecoveryStage(name, CATCH_UP, "running", detail, done, total, "copies")
+    return _copies_stage(name, "running", detail, done, total)
+
+
+def _copies_stage(
+    name: NodeId, state: StageState, detail: str, done: int, total: int
+) -> RecoveryStage:
+    return RecoveryStage(name, CATCH_UP, state, detail, done, total, "copies", after_return=True)

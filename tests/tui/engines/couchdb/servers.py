@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -59,9 +60,10 @@ key_file = {key}
 [smoosh]
 state_dir = {folder}/data
 [log]
-level = warning
+level = notice
 [admins]
 admin = {password}
+monitor = {password}
 """
 
 
@@ -93,7 +95,13 @@ class RealCluster:
         self._links: dict[asyncio.StreamWriter, tuple[str, str]] = {}
 
     def address(self, *names: NodeId) -> str:
-        return "couchdb://admin@" + ",".join(f"{host_of(n)}:{self.port}" for n in names or [C1])
+        """Return the address for the user `monitor`. All other requests come from `admin`."""
+        return "couchdb://monitor@" + ",".join(f"{host_of(n)}:{self.port}" for n in names or [C1])
+
+    def logged_requests(self, user: str) -> set[str]:
+        """Return the method and path of each request that a node has logged for a user."""
+        logs = (path.read_text("utf-8", "replace") for path in self._folder.glob("c*.log"))
+        return {line for log in logs for line in re.findall(rf" {user} ([A-Z]+ \S+) \d{{3}} ", log)}
 
     async def request(
         self, name: NodeId, method: str, path: str, body: object = None

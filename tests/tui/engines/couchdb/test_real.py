@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from urllib.parse import quote
 
@@ -11,6 +12,7 @@ from tests.tui.engines.couchdb.drill import Drill
 from tests.tui.engines.couchdb.fake import C1, PASSWORD
 from tests.tui.engines.couchdb.inspector import inspecting
 from tests.tui.engines.couchdb.servers import MISSING, SERVER, eventually, host_of, real_cluster
+from tui.engines.couchdb.client import ALLOWED
 from tui.status.observed import place_key, range_bounds
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.skipif(not SERVER, reason=MISSING)]
@@ -24,6 +26,9 @@ async def test_advice_repairs_each_fault_and_loses_no_document(tmp_path: Path) -
         await drill.pause()
         await drill.isolate()
         await drill.replace()
+    received = cluster.logged_requests("monitor")
+    assert [r for r in received if not any(re.fullmatch(p, r) for p in ALLOWED)] == []
+    assert [p for p in ALLOWED if not any(re.fullmatch(p, r) for r in received)] == []
 
 
 async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -57,7 +62,7 @@ async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.Mon
 
         user = {"type": "user", "name": "reader", "password": PASSWORD, "roles": ["_metrics"]}
         await cluster.call(C1, "PUT", "/_users/org.couchdb.user:reader", user)
-        async with inspecting(cluster.address().replace("admin@", "reader@")) as inspector:
+        async with inspecting(cluster.address().replace("monitor@", "reader@")) as inspector:
             assert "server admin" in str((await inspector.until(lambda s: s.failure)).failure)
         monkeypatch.setenv("COUCHDB_PASSWORD", "wrong")
         async with inspecting(cluster.address()) as inspector:
