@@ -222,14 +222,16 @@ class CouchAdapter(PollingAdapter[NodeReply]):
 
     def _skipped_checks(self, state: ClusterState, at: int) -> Iterator[SkippedCheck]:
         unread: dict[str, list[NodeId]] = {}
-        pending = {e.id for e in self.poller.endpoints if e.pending}
+        pending = {
+            e.id for e in self.poller.endpoints if e.pending and (e.connected or not e.error)
+        }
         known = {e.id for e in self.poller.endpoints if e.reply}
         running = (state.members & state.connected) - state.hung
         for name in sorted(running - state.replies.keys(), key=natural_order):
             error = state.errors.get(name)
             if error is not None and (name in known or error.kind in ("auth", "tls", "not-ready")):
                 reason = error.detail
-            elif error is None and name in pending:
+            elif name in pending:
                 reason = "the first poll has not finished"
             else:
                 reason = "no known HTTP address responds; add the address to the list"

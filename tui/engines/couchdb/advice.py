@@ -100,7 +100,7 @@ def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | 
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
         return Step(f"{start} with {data} the only copies", short, _SHORTAGES)
-    if len(down) > 1 or state.conflicts:
+    if len(down) > 1 or state.conflicts or not state.maps.complete:
         return Step(start, short, _SHORTAGES)
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 
@@ -127,7 +127,8 @@ def _recover_documents(state: ClusterState) -> Step | None:
 
 
 def _move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
-    if not (removed := state.removed_owners):
+    # A map that hasn't been read yet could show that the removed node has the only copies.
+    if not (removed := state.removed_owners) or not state.maps.complete:
         return None
     subcodes = (*_SHORTAGES[:2], "removed-owner")
     if _holds_only_copies(state, removed, catch_ups):

@@ -7,6 +7,7 @@ node itself, so they work without a quorum, and none of them returns the body of
 
 from __future__ import annotations
 
+import asyncio
 from typing import Final
 from urllib.parse import quote
 
@@ -53,13 +54,22 @@ _CHECKPOINTS: Final = (
     "&startkey=%22_local%2Fshard-sync-%22&endkey=%22_local%2Fshard-sync.%22"
 )
 MAPS_PER_PAGE: Final = 500
+MAPS_PER_PAGE_MIN: Final = 20
+"""Size of a page after a node was too slow to send a larger one. It doubles after each fast page."""
 PAGES_PER_POLL: Final = 40
 """Maximum number of requests for shard maps in one poll. Later polls read the remaining maps."""
 RESPONSE_BYTES_MAX: Final = 64 * 1_048_576
 """Limit on the size of a response. It fits a page of maps with 256 ranges each."""
 REQUEST_TIMEOUT_S: Final = 2.0
-PAGE_TIMEOUT_S: Final = 10.0
-"""Timeout of a request for a page of shard maps, in seconds."""
+PAGE_TIMEOUT_S: Final = 5.0
+"""Timeout of a request for a page of shard maps, in seconds. A node that exceeds it is only busy,
+so the poll continues with the maps that it has.
+"""
+FIRST_PAGING_US: Final = 5_000_000
+"""Time after which the first poll of a node requests no further page."""
+PAGING_US: Final = 1_000_000
+"""Time after which a later poll requests no further page, so that the node's state stays current."""
+FAST_PAGE_US: Final = 500_000
 STATS_INTERVAL_US: Final = 900_000
 """Minimum time between two requests for a node's statistics."""
 START_TOLERANCE_US: Final = 5_000_000
@@ -81,9 +91,11 @@ class CouchNode:
         self._changed: dict[str, ShardMap] | None = None
         """The maps including changes that `_maps` lacks. They survive an interrupted poll."""
         self._maps_uuid, self._maps_seq = "", 0
+        self._page_size = MAPS_PER_PAGE
 
     async def fetch(self) -> NodeReply:
         name, version = self._identity = self._identity or await self._identify()
+        self._endpoint.connected = True
         # The maps can take long to read, so the state that changes quickly is read after them.
         await self._update_maps()
         await self._update_stats()
@@ -137,8 +149,9 @@ class CouchNode:
         if info.uuid != self._maps_uuid or info.update_seq < self._maps_seq:
             # The file is new or was restored from a backup, so its sequence numbers have changed.
             self._maps_uuid, self._maps_seq, self._changed = info.uuid, 0, {}
+        deadline = clock.now() + (PAGING_US if self._started_at else FIRST_PAGING_US)
         for _ in range(PAGES_PER_POLL):
-            if self._maps_seq >= info.update_seq:
+            if self._maps_seq >= info.update_seq or clock.now() >= deadline:
                 break
             await self._read_page(info.update_seq)
         if self._changed is not None:
@@ -146,18 +159,26 @@ class CouchNode:
             self._changed = None
 
     async def _read_page(self, update_seq: int) -> None:
-        self._endpoint.extend_timeout(PAGE_TIMEOUT_S)
-        query = f"include_docs=true&conflicts=true&limit={MAPS_PER_PAGE}&since={self._maps_seq}"
-        changes = (await self._get(f"{LOCAL}/_dbs/_changes?{query}", Changes)).results
         if self._changed is None:
             self._changed = dict(self._maps.by_database)
+        size, requested_at = self._page_size, clock.now()
+        query = f"include_docs=true&conflicts=true&limit={size}&since={self._maps_seq}"
+        self._endpoint.extend_timeout(PAGE_TIMEOUT_S + REQUEST_TIMEOUT_S)
+        try:
+            async with asyncio.timeout(PAGE_TIMEOUT_S):
+                changes = (await self._get(f"{LOCAL}/_dbs/_changes?{query}", Changes)).results
+        except TimeoutError:
+            self._page_size = MAPS_PER_PAGE_MIN
+            return
+        if clock.now() - requested_at < FAST_PAGE_US:
+            self._page_size = min(MAPS_PER_PAGE, 2 * size)
         for change in changes:
             if change.deleted:
                 self._changed.pop(change.id, None)
             elif not change.id.startswith("_design/"):
                 self._changed[change.id] = parse_shard_map(change.doc)
             self._maps_seq = max(self._maps_seq, change.seq)
-        if len(changes) < MAPS_PER_PAGE:
+        if len(changes) < size:
             self._maps_seq = max(self._maps_seq, update_seq)
 
 

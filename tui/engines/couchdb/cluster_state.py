@@ -42,7 +42,8 @@ class ClusterState:
         self.hung = frozenset(name for name, error in errors.items() if error.kind == "timeout")
         """The nodes that accept connections but don't respond. Their peers notice after a minute."""
         self.maps: ShardMaps = max(
-            (reply.maps for reply in self.replies.values()), key=lambda m: len(m.by_database)
+            (reply.maps for reply in self.replies.values()),
+            key=lambda maps: (len(maps.by_database), maps.complete),
         )
         """The shard maps of the node that knows the most databases."""
         self.removed_owners = sorted(self.maps.copy_counts.keys() - self.members, key=natural_order)

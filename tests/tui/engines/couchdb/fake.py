@@ -48,6 +48,8 @@ class FakeNode:
     """The document count of the ranges that don't have 7 documents. None is a missing file."""
     checkpoint: int = 7
     """The sequence up to which this node's copies have received the changes of the others."""
+    page_size_max: int = 1_000
+    """The largest page of shard maps that the node sends in time."""
     requests: list[str] = field(default_factory=list[str])
     running: asyncio.Event = field(default_factory=asyncio.Event)
     runner: web.ServerRunner | None = None
@@ -81,6 +83,8 @@ class FakeCluster:
         async def handle(request: web.BaseRequest) -> web.Response:
             node.requests.append(f"{request.method} {request.raw_path}")
             await node.running.wait()
+            if "since" in request.query and int(request.query["limit"]) > node.page_size_max:
+                await asyncio.Event().wait()
             status, body = self._respond(node, request)
             return web.json_response(body, status=status)
 

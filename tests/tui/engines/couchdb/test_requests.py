@@ -21,7 +21,7 @@ from tests.tui.engines.couchdb.fake import (
     shard_map,
 )
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting
-from tui.engines.couchdb import adapter, copy_reader
+from tui.engines.couchdb import adapter, client, copy_reader
 from tui.engines.couchdb.client import ALLOWED
 from tui.engines.couchdb.copies import FIRST_ROUND_RANGES, ROUND_RANGES
 from tui.engines.registry import EngineError, with_secret_file, without_secrets
@@ -57,6 +57,17 @@ async def test_ten_thousand_databases_are_judged_with_few_requests(cluster: Fake
             await inspector.poll()
     assert len(requests) <= 5 * (4 + 3 * ROUND_RANGES)
     assert not any("_dbs/_changes" in request for request in requests)
+
+
+async def test_node_that_is_slow_to_send_its_maps_is_not_hung(
+    cluster: FakeCluster, inspector: Inspector, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(client, "PAGE_TIMEOUT_S", 0.2)
+    cluster.nodes[C3].page_size_max = client.MAPS_PER_PAGE_MIN
+    seen = await inspector.until(
+        lambda s: s.poll.failures or (C3 in s.poll.rows and s.poll.rows[C3].rings)
+    )
+    assert seen.poll.failures == {}
 
 
 async def test_database_option_limits_the_rings_but_not_the_checks(cluster: FakeCluster) -> None:
