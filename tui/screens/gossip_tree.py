@@ -135,11 +135,14 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
         return
     _, role = state_glyph(SETS[scene.glyphs], news.first.state)
     label = node_labels(scene, 12)[news.subject]
+    status = [belief_text(NodeId(name), news.first.state) for name in (news.subject, label)]
+    if role == "dead" and news.subject in agreement(scene.view, scene.now).apart:
+        status = [f"{name} marked dead" for name in (news.subject, label)]  # It is still running.
     inner = paint_panel(
         frame,
         box,
         title,
-        status=[belief_text(NodeId(name), news.first.state) for name in (news.subject, label)],
+        status=status,
         status_role=role,
         legend=_tree_legend(scene, news, with_forecast=with_forecast),
     )

@@ -145,7 +145,8 @@ def _legend(scene: Scene, judged: Agreement, *, tiled: bool) -> list[StyledText]
         (glyphs.suspect, "suspect", "suspect"),
         (glyphs.dead, "dead", "dead"),
     ]
-    if not has_suspect_state(scene.view):
+    beliefs = (belief for name in judged.observers for belief in nodes[name].beliefs.values())
+    if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
     if any(s.dissent for name in judged.observers for s in judged.seen_by(name).values()):
         reference = "its side" if judged.parted else "majority"

@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.membership.members import MemberState, NodeId, natural_order
 from cluster.observed import (
     GroupOpinion,
@@ -23,7 +25,7 @@ from tui.status.agreement import Agreement, agreement
 from tui.status.coverage import serves
 from tui.view.format import counted, joined
 from tui.view.key_hashes import KEY_HASHES
-from tui.view.model import ClusterView, Memo
+from tui.view.model import ClusterView, Memo, NodeView
 from tui.view.ring_ranges import owners_of, range_at, range_lengths, ring_size
 
 
@@ -131,11 +133,17 @@ def availability(
     views = _VIEWS.get(view, now, lambda: _distinct_views(view, judged))
     sides = [side for side in views if not members.isdisjoint(side)]
     if not sides:
-        up = frozenset(name for name, node in view.nodes.items() if serves(node, judged))
+        up = frozenset(node.name for node in _as_replicas(view) if serves(node, judged))
         return _availability(layout, up - idle, ())
     chosen = [side for side in sides if seen_from in side] or sides
     states = (_availability(layout, views[side] - idle, side) for side in chosen)
     return max(states, key=lambda state: (state.unserved.fraction, state.critical.fraction))
+
+
+def _as_replicas(view: ClusterView) -> list[NodeView]:
+    """Return the nodes. A node that has only closed its client port still responds to its peers."""
+    closed = {n for t in view.troubles if t.subcode == "client-port-closed" for n in t.nodes}
+    return [replace(n, mute=False) if n.name in closed else n for n in view.nodes.values()]
 
 
 def out_of_service(view: ClusterView) -> frozenset[NodeId]:
@@ -156,7 +164,7 @@ def _distinct_views(
     """
     if not judged.parted and not any(judged.subjects[n].accusers for n in judged.observers):
         return {}
-    running = {name for name, n in view.nodes.items() if not n.mute and n.process != "gone"}
+    running = {node.name for node in _as_replicas(view) if not node.mute and node.process != "gone"}
     groups: dict[frozenset[NodeId], list[NodeId]] = {}
     for name in judged.observers:
         beliefs = view.nodes[name].beliefs.items()

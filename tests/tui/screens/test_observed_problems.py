@@ -245,3 +245,12 @@ def test_no_screen_shows_placeholders_or_masterless_terms(size: tuple[int, int])
 def test_a_shortened_event_never_keeps_half_of_its_advice() -> None:
     event = "The node serves no requests; when it has caught up, enable the node again"
     assert whole_clauses(event, 60) == "The node serves no requests"
+
+
+def test_a_node_with_a_closed_client_port_still_counts_as_a_replica() -> None:
+    cluster = polled()
+    cluster.down = {D}
+    for name in (A, B, C):
+        mark_dead(cluster, name)
+    report(cluster, Finding("member-away", "Closed", nodes=(D,), subcode="client-port-closed"))
+    assert not availability(cluster.view, cluster.at, cluster.rings["orders"]).down

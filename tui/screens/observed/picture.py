@@ -56,6 +56,8 @@ from tui.view.ring_ranges import owners_of, range_lengths, ring_size, sample_ran
 
 PARTS: Final = 256
 _ARROWS_MAX: Final = 4
+_SPLIT_SHARES_WIDTH: Final = 50
+"""Panel width from which the nodes of a split cluster have room for their shares."""
 _SEPARATED_MAX: Final = 32
 """Maximum number of ranges for which the band shows their boundaries."""
 _NAMED_MAX: Final = 16
@@ -201,6 +203,8 @@ def paint_named_ring(
     entries = _legend(scene, ring, state) + _arrow_legend(arrows)
     # The Ring tab lists the shares in its table.
     with_shares = tab is not None and not scene.view.nodes.keys().isdisjoint(layout.members)
+    if state.side and box.width < _SPLIT_SHARES_WIDTH:
+        with_shares = False
     if with_shares:
         entries.append([("%", "title"), (" owned", "muted")])
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip

@@ -70,8 +70,8 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
     lookup, rings = side.split_top(LOOKUP_ROWS if side.height >= LOOKUP_ROWS + 4 else side.height)
     needed = len(scene.view.observed.rings) + 3
     has_lookup = bool(scene.followed_key) or scene.partition is not None
-    if rings.height < min(needed, _LIST_ROWS) and not has_lookup:
-        lookup, rings = side.split_top(4)
+    if not has_lookup and side.height >= 9:
+        lookup, rings = side.split_top(5)
     notes = [wrap(text, max(1, side.width - 4), break_on_hyphens=False) for text, _ in _notes(ring)]
     needed += sum(map(len, notes)) + bool(notes)
     rings, ranges = rings.split_top(needed if rings.height >= needed + _LIST_ROWS else rings.height)
@@ -118,7 +118,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         Column("member", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
         Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
-        Column("state", [_state(scene, name, state) for name in names]),
+        Column(f"state {side_text(scene, state.side)}".rstrip(), [_state(scene, name, state) for name in names]),
         Column("its own ring", [_view(scene, ring, name) for name in names]),
     ])  # fmt: skip
     for y, name in enumerate(names, start=inner.y + 1):
