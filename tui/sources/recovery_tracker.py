@@ -44,6 +44,11 @@ def _is_trusted(poll: Poll, name: NodeId) -> bool:
     return any(opinion is not None and opinion.state is MemberState.ALIVE for opinion in opinions)
 
 
+def _has_left(poll: Poll, name: NodeId) -> bool:
+    states = {row.opinions[name].state for row in poll.rows.values() if name in row.opinions}
+    return MemberState.LEFT in states and MemberState.ALIVE not in states
+
+
 @dataclass
 class _Failure:
     subject: NodeId
@@ -97,7 +102,10 @@ class RecoveryTracker:
             _update_process_stages(failure, poll.at)
             unit = poll.telling.hint_unit if poll.telling is not None else "hints"
             is_away = name in down or (bool(hints[name]) and not _is_trusted(poll, name))
-            _update_hint_stages(failure, hints[name], unit, poll.at, is_away=is_away)
+            if _has_left(poll, name):
+                _drop_unfinished_hint_stages(failure)
+            else:
+                _update_hint_stages(failure, hints[name], unit, poll.at, is_away=is_away)
             own = [stage for stage in stages if stage.subject == name]
             is_absent = name in down or name in poll.silent
             _update_reported_stages(failure, own[:STAGES_MAX], poll.at, is_absent=is_absent)
@@ -176,6 +184,13 @@ def _update_process_stages(failure: _Failure, at: int) -> None:
         stages[NOT_RESTARTED] = RecoveryStage(
             subject, NOT_RESTARTED, "manual", detail, 0, missing, "processes"
         )
+
+
+def _drop_unfinished_hint_stages(failure: _Failure) -> None:
+    """Remove the stages that wait for a node to return, because a former member never does."""
+    for label in (STORE_HINTS, DELIVER_HINTS):
+        if label in failure.derived and failure.derived[label].state != "done":
+            del failure.derived[label]
 
 
 def _update_hint_stages(

@@ -94,7 +94,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         state = self._state
         reply = state.reports.get(reply.name, reply) if state else reply
         left = {name for name, row in reply.gossip.items() if row.status in DEPARTED}
-        left |= self._addresses.keys() - state.members if state else set()
+        left |= self._addresses.keys() - state.owners.keys() - state.joining if state else set()
         states = dict.fromkeys(left, MemberState.LEFT)
         states |= {name: _member_state(verdict) for name, verdict in reply.verdicts.items()}
         opinions = {

@@ -97,7 +97,7 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
         yield Finding(
             "copies-missing", f"Hints for {joined(names)} are no longer stored",
             f"{subject(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
-            names, next_step=_repair_step(names),
+            names, next_step=_repair_step(state, names),
             short_step=f"repair {joined(names, 2)} after the outage", subcode="hint-window-passed",
         )  # fmt: skip
     disabled: dict[tuple[str, ...], list[NodeId]] = {}
@@ -118,13 +118,14 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
             "copies-missing" if down else "hints-waiting",
             f"{subject(names, 'stores', 'store')} no hints{scope}", "hinted handoff is disabled",
             tuple(names), alarm=bool(down), subcode="handoff-disabled",
-            next_step=f"{step}; {_repair_step(down)}" if down else step,
+            next_step=f"{step}; {_repair_step(state, down)}" if down else step,
             first_step=step, short_step=f"enable hints on {joined(names, 2)}",
         )  # fmt: skip
 
 
-def _repair_step(names: Sequence[NodeId]) -> str:
-    return f"when {subject(names)} back, run nodetool repair --full there"
+def _repair_step(state: ClusterState, names: Sequence[NodeId]) -> str:
+    nodes = [state.replacement_of(name) or name for name in names]
+    return f"when {subject(nodes)} up, run nodetool repair --full there"
 
 
 def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
@@ -139,6 +140,8 @@ def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
         if any(target in report.down for report in state.reports.values()):
             impact = f"Hints for {target} are piling up"
             short_step = f"bring {target} back"
+            if state.replacement_of(target):
+                short_step = f"wait for the replacement of {target}"
             step = f"{short_step}, and watch the disk space of {joined(holders)}"
         else:
             impact = f"Hints for {target} are not delivered yet"

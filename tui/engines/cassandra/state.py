@@ -67,10 +67,12 @@ class ClusterState:
             for name, row in report.gossip.items():
                 if name not in self.gossip or _version(row) > _version(self.gossip[name]):
                     self.gossip[name] = row
-        listed = {name for report in self.reports.values() for name in report.verdicts}
+        listings = Counter(name for report in self.reports.values() for name in report.verdicts)
+        listed = {*listings}
         self.joining = {n for n, row in self.gossip.items() if row.status in JOINING} & listed
         absent = frozenset(n for r in self.reports.values() for n in r.down if n not in reports)
-        replaced = absent - self.owners.keys() - self.joining
+        forgotten = {name for name in listed - reports.keys() if 2 * listings[name] < len(reports)}
+        replaced = (absent | forgotten) - self.owners.keys() - self.joining
         self.members = listed - replaced
         """The current members. A replaced node stays in gossip for a while, without its tokens."""
         self.down = absent - replaced

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
 
-from tests.tui.engines.cassandra.recorded import GOSSIP, Recorded
+from tests.tui.engines.cassandra.recorded import GOSSIP, Recorded, read_case
 from tests.tui.engines.scenario import Session, scenario
 
 N1, N2, N3, N4, N5, N6, N7, N8 = (f"127.0.0.1{number}" for number in range(1, 9))
@@ -143,6 +143,10 @@ async def replacement(session: Session) -> None:
         tables[STREAMS] = []
     await cluster.look(5)
     cluster.load("replacing")
+    cluster.nodes[N1][HINTS] = [
+        read_case("window-passed")["nodes"][N5][HINTS][0]
+        | {"address": N4, "oldest": ago(cluster, 0)}
+    ]
     await cluster.look(5)
     stale = next(rows(cluster, GOSSIP, address=N4))
     cluster.load("replaced")

@@ -83,11 +83,14 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
         (N4, "running"),
         (N4, "manual"),
     ]
+    assert len({f.short_step for f in streaming.view.troubles if f.alarm}) == 1
     assert joined.status.fine
     assert "repair --full" in joined.home(120)[1]
     assert accusers(joined, N4, MemberState.LEFT) == [N1, N2, N3, N5]
     joined.expect("recovery-progress/repair-due", N5, N4)
     assert [(s.state, N5 in s.detail) for s in joined.poll.recovery] == [("manual", True)]
+    stages = {stage.label: stage.state for stage in joined.view.observed.recoveries[-1].stages}
+    assert stages == {"Stream data": "done", "Repair": "manual"}
     assert not repaired.diagnoses
     assert [stage.state for stage in repaired.poll.recovery] == ["done"]
 
