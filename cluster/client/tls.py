@@ -35,14 +35,8 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
 
 
 def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: str) -> None:
-    def reject_encrypted_key() -> str:
-        reason = "the private key is encrypted, and there is no terminal to enter its pass phrase"
-        raise OSError(errno.EINVAL, reason, key_file or cert_file)
-
     try:
-        # Without a callback, OpenSSL prompts for the pass phrase.
-        callback = None if os.isatty(0) else reject_encrypted_key
-        context.load_cert_chain(cert_file, key_file or None, callback)
+        context.load_cert_chain(cert_file, key_file or None)
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
             raise _unusable(error, "the key doesn't belong to the certificate", key_file) from None
@@ -54,6 +48,11 @@ def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: 
             ) from None
         reason = "the file contains no usable private key in PEM format"
         raise _unusable(error, reason, key_file or cert_file) from None
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOTTY, errno.ENXIO):
+            raise
+        reason = "the private key is encrypted, and no pass phrase was entered"
+        raise OSError(error.errno, reason, key_file or cert_file) from None
 
 
 def _unusable(error: ssl.SSLError, reason: str, file: str) -> ssl.SSLError:

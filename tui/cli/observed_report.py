@@ -249,7 +249,8 @@ def backlog_lines(links: list[LinkStatus], hint_unit: str) -> Iterator[str]:
     """Yield a line for each link that has pending hints or data in its send queue."""
     for link in links:
         queue = f"{size(link.queued_bytes)} in the send queue" if link.queued_bytes else ""
-        hints = f"{link.hints:,} pending {hint_unit}" if link.hints else ""
+        unit = hint_unit.removesuffix("s") if link.hints == 1 else hint_unit
+        hints = f"{link.hints:,} pending {unit}" if link.hints else ""
         if backlog := ", ".join(filter(None, (hints, queue))):
             yield f"{link.source} to {link.target}: {backlog}"
 
