@@ -113,7 +113,8 @@ class Connection:
             response = await self._request(startup)
         except ConnectionError:
             if access.tls is None:
-                raise
+                step = "if it requires TLS, use cassandras://"
+                raise PollError("closed", f"{self.address} closed the connection; {step}") from None
             # In TLS 1.3, the client finishes its handshake before the node checks its certificate.
             raise ssl.SSLError from None
         if isinstance(response, protocol.AuthenticateMessage):

@@ -206,6 +206,14 @@ async def joining_node_fails(session: Session) -> None:
 
 
 @scenario()
+async def join_with_a_failed_stream(session: Session) -> None:
+    cluster = start(session, "joining")
+    for row in rows(cluster, STREAMS, status="start"):
+        row["status"] = "failure"
+    await cluster.look()
+
+
+@scenario()
 async def minimal_permissions(session: Session) -> None:
     cluster = start(session, "healthy")
     for view in ("internode_outbound", "pending_hints", "streaming", "settings"):

@@ -199,6 +199,7 @@ async def test_join_is_repeated_with_the_option_that_cassandra_5_requires(case: 
         ("recorded", "join-failed", ["not-started/join-failed"], True),
         ("recorded", "stream-stalled", ["move-stuck/stream-stuck"], False),
         ("recorded", "decommission-failed", ["move-stuck/decommission-stuck"], False),
+        ("join_with_a_failed_stream", "", ["move-stuck/join-stuck"], False),
         ("joining_node_fails", "", ["move-stuck/join-stuck"], False),
     ],
 )
@@ -262,6 +263,9 @@ async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -
     untrusted = await read_cluster(f"cassandras://monitor@127.0.0.1:{cluster.port(N1)}", 0)
     assert untrusted.failure is not None
     assert untrusted.failure.kind == "tls"
+    plain = await read_cluster(f"cassandra://monitor@127.0.0.1:{cluster.port(N1)}", 0)
+    assert plain.failure is not None
+    assert "cassandras://" in plain.failure.detail
     assert not cluster.requests
 
 
