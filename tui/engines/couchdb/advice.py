@@ -37,6 +37,8 @@ class Step(NamedTuple):
     short: str
     subcodes: tuple[str, ...]
     """The subcodes of the findings that the action resolves."""
+    medium: str = ""
+    """A form of `text` that is longer than `short`, or an empty string."""
 
 
 def choose_step(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
@@ -62,7 +64,9 @@ def with_one_step(findings: Sequence[Finding], step: Step | None) -> list[Findin
         chosen = advised = next((finding for finding in alarms if finding.next_step), None)
     else:
         chosen = next((f for f in alarms if f.subcode in step.subcodes), next(iter(alarms), None))
-        advised = chosen and replace(chosen, next_step=step.text, short_step=step.short)
+        advised = chosen and replace(
+            chosen, next_step=step.text, first_step=step.medium, short_step=step.short
+        )
     return [
         advised if advised and finding is chosen else replace(finding, next_step="", short_step="")
         for finding in findings
@@ -95,11 +99,12 @@ def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | 
         return Step(f"resume or restart {joined(hung)}", short, subcodes)
     if not (down := state.down):
         return None
-    start, short = f"start {joined(down)}", f"start {name_or_count(down)}"
+    start, short = f"start {joined(down)}", f"start the {len(down)} dead nodes"
+    short = start if len(down) == 1 else short
     if _holds_only_copies(state, down, catch_ups):
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
-        return Step(f"{start} with {data} the only copies", short, _SHORTAGES)
+        return Step(f"{start} with {data} the only copies", short, _SHORTAGES, start)
     if len(down) > 1 or state.conflicts or not state.maps.complete:
         return Step(start, short, _SHORTAGES)
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)

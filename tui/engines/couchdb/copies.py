@@ -4,9 +4,9 @@ CouchDB has no hints, and its `internal_replication_jobs` can be 0 while a copy 
 copies themselves must be read. That takes a request for each copy. The ranges therefore take turns,
 and ranges with a suspected lag are read again first.
 
-Copies always differ for a moment while clients write. A copy that has less than the others gets a
-goal, which is the state of the others at that time. The copy is behind only if it misses that goal
-in a later reading. Document counts show missing documents within seconds. The checkpoints of internal
+Copies always differ for a moment while clients write. A copy that has less than the other copies gets
+a goal, which is their state at that time. The copy is behind only if it misses that goal in a later
+reading. Document counts show missing documents within seconds. The checkpoints of internal
 replication also show missing updates, but they trail by several seconds in a healthy cluster.
 
 A verification proves that a node has the writes that it missed. It accepts only a goal that was read
