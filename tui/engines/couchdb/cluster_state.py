@@ -9,7 +9,12 @@ from typing import Literal
 
 from cluster.membership.members import NodeId, natural_order
 from tui.engines.couchdb.replies import MAINTENANCE, NodeReply
-from tui.engines.couchdb.shard_maps import ShardMaps, differing_databases, display_order
+from tui.engines.couchdb.shard_maps import (
+    ShardMaps,
+    differing_databases,
+    display_order,
+    have_separate_origins,
+)
 from tui.engines.errors import PollError
 
 Absence = Literal["down", "hung", "disconnected", "maintenance", "removed"]
@@ -69,14 +74,14 @@ class ClusterState:
 
     @cached_property
     def created_twice(self) -> list[str]:
-        """The databases for which disconnected nodes use different shard files."""
+        """The databases that were created separately on disconnected nodes."""
         if not any(map(self.missing_peers, self.replies)):
             return []
         all_maps = [maps.by_database for maps in self._complete.values()]
         return [
             name
             for name in sorted(self.differing, key=display_order)
-            if len({maps[name].suffix for maps in all_maps if name in maps}) > 1
+            if have_separate_origins([maps[name] for maps in all_maps if name in maps])
         ]
 
     def dissenters(self, database: str) -> tuple[NodeId, ...]:

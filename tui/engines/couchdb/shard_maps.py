@@ -191,6 +191,15 @@ class ShardMaps:
         return self._rings[1]
 
 
+def have_separate_origins(versions: Collection[ShardMap]) -> bool:
+    """Return whether some maps of one database come from different requests to create it.
+
+    Requests in the same second give the same suffix, but their first revisions can still differ.
+    """
+    first_revisions = {each.revision for each in versions if each.revision.startswith("1-")}
+    return len(first_revisions) > 1 or len({each.suffix for each in versions}) > 1
+
+
 def new_owners(old: ShardMaps, new: ShardMaps) -> set[NodeId]:
     """Return the nodes that `new` adds to a range that already exists in `old`."""
     changes = {

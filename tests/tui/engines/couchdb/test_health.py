@@ -82,13 +82,14 @@ async def test_split_is_judged_for_each_side(cluster: FakeCluster, inspector: In
     assert (stages(seen, C4)[RECONNECT], stages(seen, C1)) == ("running", {})
 
 
+@pytest.mark.parametrize("suffix", [[46, 49], [46, 50]], ids=["same-second", "later"])
 async def test_database_created_on_both_sides_of_a_split(
-    cluster: FakeCluster, inspector: Inspector
+    cluster: FakeCluster, inspector: Inspector, suffix: list[int]
 ) -> None:
     cluster.split(C3, C4)
-    winner = shard_map("twice", {WHOLE_RING: [C1, C2, C3]}, _rev="1-b")
+    winner = shard_map("twice", {WHOLE_RING: [C1, C2, C3]}, _rev="1-b", shard_suffix=[46, 49])
     cluster.put(winner, [C1, C2])
-    cluster.put(winner | {"_rev": "1-a", "shard_suffix": [46, 49]}, [C3, C4])
+    cluster.put(winner | {"_rev": "1-a", "shard_suffix": suffix}, [C3, C4])
     await inspector.finds("created-twice", "below-quorum", "not-connected")
     cluster.put(winner | {"_conflicts": ["1-a"]})
     for node in cluster.nodes.values():
