@@ -40,6 +40,15 @@ def test_each_problem_is_printed_once_with_its_next_step() -> None:
     assert sum(line.startswith("Problem") for line in lines) == 2
 
 
+def test_full_cause_replaces_the_short_cause() -> None:
+    cause = "the cluster is split" + ", and more" * 20
+    finding = Finding("queries-refused", "Requests fail", cause, short_cause="the cluster is split")
+    cluster = cluster_with(finding)
+    text = "\n".join(status_text(status(cluster.view, cluster.at)))
+    assert cause in text
+    assert text.count(finding.short_cause) == 1
+
+
 def test_member_that_owns_nothing_is_listed() -> None:
     notice = Finding("owns-nothing", f"{D} owns no shards", nodes=(D,), alarm=False)
     cluster = cluster_with(notice)

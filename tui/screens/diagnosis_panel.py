@@ -22,6 +22,7 @@ from tui.screens.members_table import node_details
 from tui.screens.parts import filtered_nodes
 from tui.screens.wrapping import wrap
 from tui.status.agreement import agreement
+from tui.status.checks import MEMBER_STATES
 from tui.status.external_systems import engine_info, remedies, reports
 from tui.status.findings import findings
 from tui.status.observed import skipped_text
@@ -48,9 +49,19 @@ def needs_diagnosis(scene: Scene) -> bool:
 
 
 def _alarms(scene: Scene) -> list[Finding]:
-    """Return the alarms, starting with those of the adapter as the verdict does."""
-    alarms = [finding for finding in findings(scene.view, scene.now) if finding.alarm]
-    return sorted(alarms, key=lambda finding: finding not in scene.view.troubles)
+    """Return the alarms, starting with those of the adapter as the verdict does. A member's state is
+    omitted if one of the adapter's alarms already explains it.
+    """
+    troubles = scene.view.troubles
+    explained = {name for each in troubles if each.alarm for name in each.nodes}
+    alarms = [
+        finding for finding in findings(scene.view, scene.now)
+        if finding.alarm and (
+            finding in troubles or finding.subcode not in MEMBER_STATES
+            or not explained.issuperset(finding.nodes)
+        )
+    ]  # fmt: skip
+    return sorted(alarms, key=lambda finding: finding not in troubles)
 
 
 def diagnosis_rows(scene: Scene, width: int) -> int:

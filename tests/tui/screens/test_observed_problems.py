@@ -254,3 +254,12 @@ def test_a_node_with_a_closed_client_port_still_counts_as_a_replica() -> None:
         mark_dead(cluster, name)
     report(cluster, Finding("member-away", "Closed", nodes=(D,), subcode="client-port-closed"))
     assert not availability(cluster.view, cluster.at, cluster.rings["orders"]).down
+
+
+def test_diagnosis_does_not_repeat_a_dead_node_that_a_finding_explains() -> None:
+    cluster = polled()
+    cluster.down = {D}
+    cluster.poll(4)
+    report(cluster, Finding("too-few-owners", "Quorum fails", f"{D} is down", (D,)))
+    assert len(alarms(cluster.view, cluster.at)) == 2
+    assert "1 problem " in "\n".join(paint_screen("home", cluster.scene(), 120, 36).lines())
