@@ -7,13 +7,15 @@ from tui.view.model import ClusterView
 
 
 def only_figures_changed(painted: ClusterView, view: ClusterView) -> bool:
-    """Return whether `view` differs from the `painted` view only in counters, rates and log lines.
+    """Return whether `view` differs from the `painted` view only in counters and rates.
 
-    The result is False while a failure is being detected, because its countdown shows tenths of a
-    second.
+    New log lines count as figures during an incident, because hints and repairs then add lines
+    constantly. The result is False while a failure is being detected, because its countdown shows
+    tenths of a second.
     """
     return (
-        view.marks == painted.marks
+        (view.events is painted.events or not all(each.ended for each in view.incidents))
+        and view.marks == painted.marks
         and view.disagreements is painted.disagreements
         and view.troubles is painted.troubles
         and view.load_failed == painted.load_failed

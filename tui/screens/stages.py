@@ -195,11 +195,14 @@ def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
     if engine is None:
         return names
     begun = {stage.name for stage in incident.stages if stage.began} if incident else ()
+    # An adapter can estimate a suspicion even if the system has no such state.
+    suspected = incident.stage("suspected") if incident else None
+    has_suspicion = suspected is not None and 0 < suspected.began != suspected.ended
     return tuple(
         name
         for name in names
         if (name in begun or name not in REQUIRED_FIGURE or REQUIRED_FIGURE[name] in engine.tells)
-        and (engine.suspects or name != "suspected")
+        and (engine.suspects or name != "suspected" or has_suspicion)
     )
 
 

@@ -16,6 +16,7 @@ from tui.names import ScreenName
 from tui.screens.event_list import whole_clauses
 from tui.screens.forecast import forecasts
 from tui.screens.registry import PAINTERS, paint_screen
+from tui.screens.stages import rows_of
 from tui.status.alarms import alarms, required_action_texts
 from tui.status.cluster_state import cluster_state
 from tui.status.findings import findings
@@ -263,3 +264,24 @@ def test_diagnosis_does_not_repeat_a_dead_node_that_a_finding_explains() -> None
     report(cluster, Finding("too-few-owners", "Quorum fails", f"{D} is down", (D,)))
     assert len(alarms(cluster.view, cluster.at)) == 2
     assert "1 problem " in "\n".join(paint_screen("home", cluster.scene(), 120, 36).lines())
+
+
+def test_recovery_is_not_idle_while_a_repair_is_due() -> None:
+    cluster = polled()
+    report(
+        cluster,
+        Finding("recovery-progress", "A node was replaced", alarm=False, next_step="repair it"),
+    )
+    panel = "\n".join(paint_screen("home", cluster.scene(), 120, 36).lines()[-7:])
+    assert "repair it" in panel
+    assert "idle" not in panel
+
+
+def test_estimated_suspicion_has_a_stage() -> None:
+    cluster = polled()
+    opinions = {name: PolledState(MemberState.ALIVE) for name in NAMES}
+    opinions[D] = PolledState(MemberState.SUSPECT)
+    cluster.overrides = {name: {"groups": (), "opinions": opinions} for name in NAMES}
+    cluster.down = {D}
+    cluster.poll(4)
+    assert "suspected" in rows_of(cluster.scene(), cluster.view.incidents[0])

@@ -67,7 +67,7 @@ class Recovery:
             impact = f"{node} might lack writes" if node == name else f"{node} replaced {name}"
             finding = Finding(
                 "recovery-progress", impact, "", (node,), alarm=False, subcode="repair-due",
-                next_step="run nodetool repair --full there once",
+                next_step=f"run nodetool repair --full on {node} once",
             )  # fmt: skip
             yield CandidateFinding(finding)
 
