@@ -106,7 +106,7 @@ def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortag
 
 
 def _check_factors(state: ClusterState, undersized: Sequence[Shortage]) -> Iterator[Finding]:
-    """Report the keyspaces whose replication factor exceeds the number of nodes. That is an alarm
+    """Report the keyspaces whose replication factor exceeds the number of nodes. `status` fails
     only if a quorum is impossible.
     """
     for group in state.groups:
