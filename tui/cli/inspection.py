@@ -199,15 +199,18 @@ def _wait(args: argparse.Namespace) -> int:
 
     from tui.cli.status_text import NUMBERS, status_text, to_json
     from tui.cli.status_text import status as judged
-    from tui.status.restarts import restart_blocker
+    from tui.status.alarms import alarms
+    from tui.status.restarts import restart_blocker, unlisted_hints_blocker
 
     deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
+    failed_at = 0
     while True:
         result: ClusterView | CommandError
         now = 0
         try:
             result, now = cluster_view(args.address)
-            reason = restart_blocker(result, now)
+            failed_at = now if alarms(result, now) else failed_at
+            reason = restart_blocker(result, now) or unlisted_hints_blocker(result, now, failed_at)
         except CommandError as error:
             if error.code != EXIT_UNREACHABLE:
                 raise

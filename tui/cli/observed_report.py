@@ -150,7 +150,7 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
     if state.degraded.ranges:
         parts.append(f"{percent(state.degraded.fraction)} with {plural(terms.replica)} down")
     if state.side and len(parts) > 2:
-        parts[-1] += f" for the clients of {joined(state.side)}"
+        parts[-1] += f" in the worst view ({joined(state.side)})"
     return NamedRingStatus(
         kind=terms.ring,
         names=list(ring.names),

@@ -41,6 +41,10 @@ from tui.view.format import joined, size
 PORT: Final = 9042
 FIRST_POLLS_MAX: Final = 8
 """Maximum number of additional polls, at the fast interval, before the first report."""
+HINT_DELAY_US: Final = 30_000_000
+"""A node lists its open hint file only when it starts the delivery, which it tries every 10 seconds
+once the target is up and has the same schema.
+"""
 RECOVERY_NOTES: Final = (
     ("once the network heals", "the nodes reconnect and deliver their hints automatically"),
 )
@@ -48,8 +52,9 @@ RECOVERY_NOTES: Final = (
 
 class CassandraAdapter(PollingAdapter[NodeReport]):
     info = EngineInfo(
-        "Cassandra", 0, ("uptime",), suspects=False, mends=RECOVERY_NOTES, hint_unit="hint files"
-    )
+        "Cassandra", 0, ("uptime",), suspects=False, mends=RECOVERY_NOTES, hint_unit="hint files",
+        hint_delay_us=HINT_DELAY_US,
+    )  # fmt: skip
     # Gossip runs once per second, and the nodes push their changes. A login costs a bcrypt hash.
     schedule = Schedule(
         fast_s=0.5, slow_s=1.0, refresh_s=2.0, patience_s=0.4, overdue_s=3.0, timeout_s=5.0,

@@ -75,7 +75,7 @@ class Recovery:
         for name in ordered(state.down.intersection(state.owners)):
             action = revival_of(state, name)
             if action is not AWAIT_REPLACEMENT:
-                detail = f"{action.verb.capitalize()} {name}. No node takes over its tokens."
+                detail = f"No node takes over the tokens of {name} automatically."
                 yield RecoveryStage(name, action.stage, "manual", detail)
                 continue
             new = state.replacement_of(name)
@@ -85,7 +85,10 @@ class Recovery:
                 sum(row.done for row in rows), sum(row.total for row in rows), "bytes",
             )  # fmt: skip
         for name, (node, _, is_done) in sorted(self._repairs.items()):
-            detail = f"Run nodetool repair --full on {node}."
+            detail = (
+                f"Run nodetool repair --full on {node}. If the repair finds no differences, this "
+                "reminder stays for an hour."
+            )
             if is_done:
                 detail = f"A repair has streamed data to or from {node}."
             elif name in state.down:

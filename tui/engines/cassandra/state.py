@@ -126,12 +126,23 @@ class ClusterState:
         return any(not t.stores_hints or dc in t.unhinted_dcs for t in topologies)
 
     def replacement_of(self, name: NodeId) -> NodeId | None:
-        """Return the joining node that takes over the tokens of a member, if there is one."""
+        """Return the new node that takes over the tokens of a member, if there is one."""
         old = self.gossip.get(name)
         wanted = (f"{old.address}:{old.port}", f"[{old.address}]:{old.port}") if old else ()
         for candidate in ordered(self.joining):
             status, _, target = (self.gossip[candidate].status_with_port or "").partition(",")
             if status == "BOOT_REPLACE" and target.rpartition("/")[2] in wanted:
+                return candidate
+        # A finished replacement announces one of its tokens before the nodes' tables list it.
+        tokens = {str(token) for token in self.owners[name].tokens} if name in self.owners else ()
+        for candidate in ordered(self.gossip.keys() - self.owners.keys()):
+            status, _, token = (self.gossip[candidate].status_with_port or "").partition(",")
+            if (
+                status == "NORMAL"
+                and token in tokens
+                and old
+                and _version(self.gossip[candidate]) > _version(old)
+            ):
                 return candidate
         return None
 

@@ -165,9 +165,9 @@ def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> tu
         return [f"no {plural(terms.range)}"], "warn"
     side = side_text(scene, state.side)
     if state.critical.ranges:
-        worst = state.unserved if state.unserved.ranges else state.critical
-        share = f"{glyphs.dead} {percent(worst.fraction)}"
-        text = f"{share} unavailable" if state.unserved.ranges else f"{share} below {terms.quorum}"
+        share = f"{glyphs.dead} {percent(state.critical.fraction)}"
+        is_unserved = state.unserved.ranges == state.critical.ranges
+        text = f"{share} unavailable" if is_unserved else f"{share} below {terms.quorum}"
         return [f"{text} {side}".rstrip(), f"{share} {side}" if side else text, share], "bad"
     if not ring.agreed:
         return [f"{glyphs.differs} {agreement_text(ring)}", f"{glyphs.differs} differs"], "warn"

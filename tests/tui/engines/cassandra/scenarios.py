@@ -135,6 +135,15 @@ async def client_port_closed(session: Session, uptime_s: int) -> None:
 
 
 @scenario()
+async def replacement_before_the_token_maps_change(session: Session) -> None:
+    cluster = start(session, "replacing")
+    status = next(rows(cluster, GOSSIP, address=N4))["status_with_port"]
+    for row in rows(cluster, GOSSIP, address=N5):
+        row["status_with_port"] = status
+    await cluster.look(5)
+
+
+@scenario()
 async def replacement(session: Session) -> None:
     """Node 5 connects to node 1, joins in place of node 4, and is then repaired."""
     cluster = start(session, "replacing")

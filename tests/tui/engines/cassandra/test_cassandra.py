@@ -17,9 +17,11 @@ from tests.tui.engines.cassandra import scenarios
 from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER, STARTUP, Recorded
 from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
 from tests.tui.engines.scenario import Observation
+from tui.engines.cassandra.adapter import HINT_DELAY_US
 from tui.engines.cassandra.replies import ALLOWED
 from tui.sources.polled import read_cluster
 from tui.status.incident_text import found_silent
+from tui.status.restarts import unlisted_hints_blocker
 
 
 @pytest.fixture
@@ -93,6 +95,21 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
     assert stages == {"Stream data": "done", "Repair": "manual"}
     assert not repaired.diagnoses
     assert [stage.state for stage in repaired.poll.recovery] == ["done"]
+
+
+async def test_replaced_node_is_not_to_be_started_while_the_token_maps_lag() -> None:
+    (seen,) = await scenarios.replacement_before_the_token_maps_change.run()
+    assert (N4, "running") in [(s.subject, s.state) for s in seen.poll.recovery]
+    assert not any(f"start {N4}" in finding.next_step for finding in seen.view.troubles)
+
+
+async def test_rolling_restart_waits_for_hints_that_are_not_listed_yet(cluster: Recorded) -> None:
+    view = (await cluster.look(3)).view
+    started_at = max(node.started_at for node in view.nodes.values())
+    later = started_at + 2 * HINT_DELAY_US
+    assert unlisted_hints_blocker(view, started_at + 5_000_000, 0)
+    assert unlisted_hints_blocker(view, later, later - 5_000_000)
+    assert not unlisted_hints_blocker(view, later, later - HINT_DELAY_US)
 
 
 async def test_crash_is_estimated_until_each_node_reports_its_own_verdict() -> None:
