@@ -22,7 +22,7 @@ from tui.status.cluster_state import cluster_state
 from tui.status.findings import findings
 from tui.status.incident_text import found_silent
 from tui.status.observed import availability, format_range, shown_ring
-from tui.status.verdict import FIGURE, verdict
+from tui.status.verdict import FIGURE, brief_verdict, verdict
 from tui.view.format import short_names
 
 
@@ -285,3 +285,11 @@ def test_estimated_suspicion_has_a_stage() -> None:
     cluster.down = {D}
     cluster.poll(4)
     assert "suspected" in rows_of(cluster.scene(), cluster.view.incidents[0])
+
+
+def test_verdict_does_not_repeat_the_state_of_a_node() -> None:
+    cluster = polled()
+    cluster.down = {D}
+    cluster.poll(4)
+    report(cluster, Finding("copies-missing", "A replica is down", f"{D} is down", (D,)))
+    assert brief_verdict(cluster.view, cluster.at, 200).text.count(D) == 1
