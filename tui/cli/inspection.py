@@ -252,8 +252,7 @@ def ring(args: argparse.Namespace) -> int:
     from tui.status.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
-    no_data = (f"{f.impact}." for f in view.troubles if f.subcode == "no-databases")
-    result, none = placed(view, now), next(no_data, "") or unavailable_reason(view, "ring")
+    result, none = placed(view, now), unavailable_reason(view, "ring")
     if view.observed.rings and args.json:
         return show(to_json(result | rings_json(view, now, args.name, args.key)))
     if view.observed.rings:
