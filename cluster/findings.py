@@ -78,7 +78,7 @@ class Finding(Struct, frozen=True, array_like=True):
     since: int = 0
     """Start time in microseconds since 1970, or 0 if it is unknown."""
     alarm: bool = True
-    """Whether an operator needs to act. `status` exits with 1 if any finding is an alarm."""
+    """Whether an operator needs to act. `status` exits with 1 if any finding has this flag."""
     must_start: tuple[NodeId, ...] = field(name="start", default=())
     """Nodes that an operator must start, because no other node can take over from them."""
     outlook: str = field(name="due", default="")

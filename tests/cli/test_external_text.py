@@ -11,7 +11,7 @@ from tests.tui.observed_cluster import NAMES, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.named_ring_text import rings_json, rings_text
 from tui.cli.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
-from tui.cli.status_text import diagnosis_key, status, status_text
+from tui.cli.status_text import diagnosis_key, status, status_text, summary_lines
 from tui.status.restarts import restart_blocker
 from tui.view.key_hashes import key_problem
 from tui.view.murmur3 import cassandra_position
@@ -26,13 +26,18 @@ def cluster_with(*findings: Finding) -> ObservedCluster:
     return cluster
 
 
+def printed(cluster: ObservedCluster) -> list[str]:
+    view, now = cluster.view, cluster.at
+    return status_text(status(view, now), summary=summary_lines(view, now))
+
+
 def test_each_problem_is_printed_once_with_its_next_step() -> None:
     findings = [
         Finding(code, f"Problem {name} affects clients", f"cause {name}" + " x" * 70, (node,), next_step=f"step {name}")
         for code, name, node in (("too-few-owners", "one", A), ("copies-missing", "two", B))
     ]  # fmt: skip
     cluster = cluster_with(*findings)
-    lines = status_text(status(cluster.view, cluster.at))
+    lines = printed(cluster)
     text = "\n".join(lines)
     parts = [part for each in findings for part in (each.impact, each.cause, each.next_step)]
     assert [text.count(part) for part in parts] == [1] * 6
@@ -44,7 +49,7 @@ def test_full_cause_replaces_the_short_cause() -> None:
     cause = "the cluster is split" + ", and more" * 20
     finding = Finding("queries-refused", "Requests fail", cause, short_cause="the cluster is split")
     cluster = cluster_with(finding)
-    text = "\n".join(status_text(status(cluster.view, cluster.at)))
+    text = "\n".join(printed(cluster))
     assert cause in text
     assert text.count(finding.short_cause) == 1
 
@@ -52,13 +57,13 @@ def test_full_cause_replaces_the_short_cause() -> None:
 def test_member_that_owns_nothing_is_listed() -> None:
     notice = Finding("owns-nothing", f"{D} owns no shards", nodes=(D,), alarm=False)
     cluster = cluster_with(notice)
-    assert "\n".join(status_text(status(cluster.view, cluster.at))).count(notice.impact) == 1
+    assert "\n".join(printed(cluster)).count(notice.impact) == 1
 
 
 def test_next_step_of_a_notice_is_printed() -> None:
     notice = Finding("not-started", f"{D} failed to join", alarm=False, next_step="resume the join")
     cluster = cluster_with(notice)
-    assert "\n".join(status_text(status(cluster.view, cluster.at))).count(notice.next_step) == 1
+    assert "\n".join(printed(cluster)).count(notice.next_step) == 1
 
 
 def test_rolling_restart_waits_for_pending_hints() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -156,26 +157,34 @@ def status(args: argparse.Namespace) -> int:
 
 def _status(args: argparse.Namespace) -> int:
     from cluster.runtime.clock import now as clock
-    from tui.cli.status_text import Status, StatusWatch, status_text, to_json, unreachable_status
+    from tui.cli.status_text import (
+        Status,
+        StatusWatch,
+        status_text,
+        summary_lines,
+        to_json,
+        unreachable_status,
+    )
     from tui.cli.status_text import status as judged
 
     if args.wait is not None:
         return _wait(args)
     watch = StatusWatch()
 
-    def print_if_changed(report: Status, now: int) -> None:
+    def print_if_changed(report: Status, now: int, summary: Sequence[str] = ()) -> None:
         if watch.has_changed(report):
             show(
-                to_json(report) if args.json else watch.block(report, now, output_width()),
+                to_json(report) if args.json else watch.block(report, now, output_width(), summary),
                 more=True,
             )
 
     def on_view(view: ClusterView, now: int) -> None:
-        print_if_changed(judged(view, now), now)
+        print_if_changed(judged(view, now), now, summary_lines(view, now))
 
     if not args.watch:
-        report = judged(*cluster_view(args.address))
-        show(to_json(report) if args.json else status_text(report, output_width()))
+        view, now = cluster_view(args.address)
+        report, summary = judged(view, now), summary_lines(view, now)
+        show(to_json(report) if args.json else status_text(report, output_width(), summary))
         return EXIT_OK if report.fine else EXIT_FAILURE
     if "://" in args.address:  # The adapter must remember nodes between polls.
         return run_async(watch_external(args.address, on_view))
@@ -197,7 +206,7 @@ def _wait(args: argparse.Namespace) -> int:
     """
     from time import monotonic, strftime
 
-    from tui.cli.status_text import NUMBERS, status_text, to_json
+    from tui.cli.status_text import NUMBERS, status_text, summary_lines, to_json
     from tui.cli.status_text import status as judged
     from tui.status.alarms import alarms
     from tui.status.restarts import restart_blocker, unlisted_hints_blocker
@@ -224,8 +233,8 @@ def _wait(args: argparse.Namespace) -> int:
         wait_a_second()
     if isinstance(result, CommandError):
         raise result
-    report = judged(result, now)
-    show(to_json(report) if args.json else status_text(report, output_width()))
+    report, summary = judged(result, now), summary_lines(result, now)
+    show(to_json(report) if args.json else status_text(report, output_width(), summary))
     return EXIT_OK if healthy_polls else EXIT_FAILURE
 
 

@@ -20,9 +20,8 @@ from tui.status.observed import (
     plural,
     range_bounds,
 )
-from tui.view.key_hashes import key_problem
+from tui.view.key_hashes import KEY_HASHES, key_problem
 from tui.view.model import ClusterView
-from tui.view.murmur3 import has_type_hint
 from tui.view.ring_ranges import owners_of, range_counts
 
 
@@ -132,8 +131,6 @@ def _key_line(ring: ObservedRing, key: str, down: Container[NodeId]) -> str:
     label = key if key.isprintable() else repr(key)
     position = format_position(layout, place.position)
     owners = _owners_text(place.owners, down)
-    if layout.hash_function == "murmur3" and not has_type_hint(
-        key.encode(errors="surrogateescape")
-    ):
+    if KEY_HASHES[layout.hash_function].assumes_text(key.encode(errors="surrogateescape")):
         label += " (as text)"
     return f"{terms.key} {label} is at position {position}; {plural(terms.replica)}: {owners}"

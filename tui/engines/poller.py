@@ -3,7 +3,7 @@
 The poller keeps one `Endpoint` for each address that the user listed or that a node announced. It
 has no code for a specific system, and asks an `EnginePlugin` for everything that depends on one.
 
-Each endpoint has at most one pending request, so a hung node doesn't delay the others. A poll waits
+Each endpoint has at most one pending request, so a hung node doesn't delay other nodes. A poll waits
 briefly for its requests, and a later poll collects those that take longer.
 
 The poller has two speeds. While nothing changes, it polls at the slow interval, and can limit each

@@ -9,7 +9,7 @@ import zlib
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from tui.view.murmur3 import cassandra_position, invalid_key_reason
+from tui.view.murmur3 import cassandra_position, invalid_key_reason, lacks_type_hint
 from tui.view.phash2 import libring_position
 
 
@@ -22,6 +22,8 @@ class KeyHash(NamedTuple):
     """Returns the position of a key, given as the UTF-8 encoding of the text that the user typed."""
     rejects: Callable[[bytes], str] = lambda _key: ""
     """Returns a clause that says why the system rejects a key, or an empty string if it doesn't."""
+    assumes_text: Callable[[bytes], bool] = lambda _key: False
+    """Returns whether a key is hashed as text although the system also has other key types."""
 
 
 def partition_position(document_id: bytes) -> int:
@@ -55,7 +57,7 @@ KEY_HASHES: Final[dict[str, KeyHash]] = {
     "crc32-partition": KeyHash(
         "CRC-32 of the partition", partition_position, partitioned_id_problem
     ),
-    "murmur3": KeyHash("Murmur3", cassandra_position, invalid_key_reason),
+    "murmur3": KeyHash("Murmur3", cassandra_position, invalid_key_reason, lacks_type_hint),
     "phash2": KeyHash("erlang:phash2", libring_position),
 }
 """The known functions, by the name that `RingLayout.hash_function` contains."""

@@ -38,8 +38,8 @@ def cassandra_position(key: bytes) -> int:
         return token(key)
 
 
-def has_type_hint(key: bytes) -> bool:
-    return _HINT.match(key) is not None
+def lacks_type_hint(key: bytes) -> bool:
+    return _HINT.match(key) is None
 
 
 def invalid_key_reason(key: bytes) -> str:

@@ -20,7 +20,7 @@ ENTRIES: Final = (
     E(("shard", "shards", "token range", "token ranges", "range", "ranges"),
       "A contiguous part of the ring, with its own owners. Ranges can have unequal lengths.", screens=_PICTURE),
     E(("its own ring", "differs", "nodes differ", "same owners"),
-      "Each node keeps its own layout of the ring. The most common one is drawn, and the others are compared with it.",
+      "Each node keeps its own layout of the ring. The most common one is drawn, and the other views are compared with it.",
       screens=("ring",)),
     E(("via", "for requests via"),
       "During a split, the figures apply to the clients of one side. The worst side is shown unless you select a node.",

@@ -212,7 +212,7 @@ def _format_queues(queues: list[ReplicatedQueue]) -> str:
 def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
     """Report running Erlang nodes whose broker doesn't serve clients."""
     if stopped := cluster.in_phase("stopped"):
-        # A broker that starts can wait for the others, so the commands must not run in sequence.
+        # A broker that starts can wait for its peers, so the commands must not run in sequence.
         commands = " & ".join(cluster.command("rabbitmqctl", n, "start_app") for n in stopped)
         yield Finding(
             "application-stopped",
@@ -236,7 +236,7 @@ def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
             f"RabbitMQ accepts no clients on {joined(drained)}",
             "maintenance mode is on",
             tuple(drained),
-            next_step=f"to end it, run {cluster.commands('rabbitmq-upgrade', drained, 'revive')}",
+            next_step=f"to disable it, run {cluster.commands('rabbitmq-upgrade', drained, 'revive')}",
             subcode="rabbitmq-maintenance",
         )
 
