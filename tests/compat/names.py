@@ -87,14 +87,14 @@ def call_problem(callee: Any, words: list[str]) -> str:
     return ""
 
 
-def problems(release: Path) -> Iterator[str]:
-    """Yield a line for each name of the release that no longer works.
+def problems(names: Path) -> Iterator[str]:
+    """Yield a line for each name in the list of a release that no longer works.
 
     A name of 04459d9 may raise an error that names its replacement. A retired helper that already
     existed in 04459d9 needs such a row under its path in that release.
     """
     exempt = retired()
-    for line in (release / "names.txt").read_text("utf-8").splitlines():
+    for line in names.read_text("utf-8").splitlines():
         place, has_parameters, parameters = line.partition("(")
         module, _, path = place.partition(":")
         if exempt & {place, f"{module}:{path.partition('.')[0]}"}:
@@ -102,7 +102,7 @@ def problems(release: Path) -> Iterator[str]:
         try:
             value = old(place)
         except RemovedError:
-            if release.name != "04459d9":
+            if names.parent.name != "04459d9":
                 yield f"{place} may not be removed"
         except (ImportError, AttributeError) as error:
             yield f"{place}: {error}"

@@ -20,13 +20,21 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import pytest
+
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
-RELEASES = sorted(path.parent for path in HERE.glob("*/disks.tar.gz"))
-LATEST = HERE / "72649a08"
-"""The release that also has sealed and majority data, a deck, settings and `outputs.json`."""
+TOKEN_FILE = HERE / "72649a08" / "tokens.txt"
+"""The test tokens, which are the same for all releases."""
 Headers = dict[str, str]
 _WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def each_release_with(file: str) -> pytest.MarkDecorator:
+    """Run a test once for each release that has saved `file`, with its directory as `release`."""
+    releases = sorted(path.parent for path in HERE.glob(f"*/{file}"))
+    assert releases
+    return pytest.mark.parametrize("release", releases, ids=lambda path: path.name)
 
 
 class Node(NamedTuple):
@@ -123,27 +131,27 @@ def json_keys(value: object, path: str = "") -> set[str]:
     return keys
 
 
-def missing_keys(output: str, current: set[str]) -> set[str]:
+def missing_keys(release: Path, output: str, current: set[str]) -> set[str]:
     """Return the keys that `outputs.json` lists for an output and that `current` lacks."""
-    return set(json.loads((LATEST / "outputs.json").read_text("utf-8"))[output]) - current
+    return set(json.loads((release / "outputs.json").read_text("utf-8"))[output]) - current
 
 
-def checked_json(output: str, *args: object, **options: Any) -> Any:
+def checked_json(release: Path, output: str, *args: object, **options: Any) -> Any:
     """Run a command with `--json`, and check that its document has all of its old keys."""
     document = json.loads(masterless(*args, "--json", **options))
-    assert not missing_keys(output, json_keys(document))
+    assert not missing_keys(release, output, json_keys(document))
     return document
 
 
 def tokens() -> dict[str, str]:
     """Return the saved test tokens by scope."""
-    lines = (LATEST / "tokens.txt").read_text("utf-8").splitlines()
+    lines = TOKEN_FILE.read_text("utf-8").splitlines()
     return dict(line.split() for line in lines if not line.startswith("#"))
 
 
-def with_settings(home: Path, address: str = "127.0.0.1:7500") -> dict[str, str]:
+def with_settings(release: Path, home: Path, address: str = "127.0.0.1:7500") -> dict[str, str]:
     """Install the saved `config.toml` for Linux and macOS, and return the user's environment."""
-    settings = (LATEST / "config.toml").read_text("utf-8").replace("127.0.0.1:7500", address)
+    settings = (release / "config.toml").read_text("utf-8").replace("127.0.0.1:7500", address)
     for parent in (".config", "Library/Application Support"):
         directory = home / parent / "masterless"
         directory.mkdir(parents=True)

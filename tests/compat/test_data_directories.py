@@ -10,15 +10,16 @@ import signal
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from tests.compat.support import (
-    LATEST,
-    RELEASES,
+    TOKEN_FILE,
     Headers,
     Node,
     checked_json,
+    each_release_with,
     json_keys,
     masterless,
     missing_keys,
@@ -32,10 +33,13 @@ from tests.compat.support import (
 
 pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("real")]
 
-KEPT = json.loads((LATEST / "kept.json").read_text("utf-8"))
-"""An ETag and a context that a client kept, and the number of stored hints."""
 READ, WRITE = ({"Authorization": f"Bearer {tokens()[scope]}"} for scope in ("read", "write"))
-WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(LATEST / "tokens.txt")}
+WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(TOKEN_FILE)}
+
+
+def kept(release: Path) -> dict[str, Any]:
+    """Return an ETag and a context that a client kept, and the number of stored hints."""
+    return json.loads((release / "kept.json").read_text("utf-8"))
 
 
 @contextmanager
@@ -67,22 +71,25 @@ def metrics(nodes: list[Node], headers: Headers | None = None) -> str:
     return "".join(node.get("/metrics", headers)[1].decode() for node in nodes)
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+@each_release_with("disks.tar.gz")
 def test_plain_data_is_served_to_old_clients(release: Path, tmp_path: Path) -> None:
     with three_nodes(release / "disks.tar.gz", tmp_path) as nodes:
         check_values(nodes[0], 200)
         check_siblings_and_room(nodes[0])
-        run_python(release / "program_clients.py", nodes[0].http, nodes[0].gossip)
+        if (program := release / "program_clients.py").exists():
+            run_python(program, nodes[0].http, nodes[0].gossip)
 
 
-def test_applications_and_monitoring_scripts_still_work(tmp_path: Path) -> None:
-    with three_nodes(LATEST / "disks.tar.gz", tmp_path) as nodes:
+@each_release_with("shop.py")
+def test_applications_and_monitoring_scripts_still_work(release: Path, tmp_path: Path) -> None:
+    with three_nodes(release / "disks.tar.gz", tmp_path) as nodes:
         first, _, last = nodes
-        shop = (LATEST / "shop.py", ",".join(node.http for node in nodes))
+        shop = (release / "shop.py", ",".join(node.http for node in nodes))
         for action in ("want milk", "want tea", "buy milk"):
             run_python(*shop, *action.split())
         assert run_python(*shop, "list").split() == ["tea"]
-        run_python(LATEST / "program_http.py", first.http)
+        if (program := release / "program_http.py").exists():
+            run_python(program, first.http)
 
         os.kill(last.pid, signal.SIGKILL)
         wait_until(lambda: 'masterless_members{state="dead"} 1' in metrics(nodes[:2]))
@@ -92,29 +99,35 @@ def test_applications_and_monitoring_scripts_still_work(tmp_path: Path) -> None:
         names = set(re.findall(r"^# TYPE (masterless\w+ \w+)", text, re.MULTILINE))
         for name, labels in re.findall(r"^(masterless\w+)\{(.*)\}", text, re.MULTILINE):
             names |= {f"{name}{{{label}}}" for label in re.findall(r'(\w+)="', labels)}
-        assert not missing_keys("/metrics", names)
-        status = checked_json("status, a node dead", "status", first.http, status=1)
+        assert not missing_keys(release, "/metrics", names)
+        status = checked_json(release, "status, a node dead", "status", first.http, status=1)
         assert "member-away" in [reason["word"] for reason in status["reasons"]]
-        status = checked_json("status, nobody there", "status", last.http, status=3)
+        status = checked_json(release, "status, nobody there", "status", last.http, status=3)
         assert [reason["word"] for reason in status["reasons"]] == ["connection-refused"]
 
 
-def test_majority_data_keeps_its_values_and_etags(tmp_path: Path) -> None:
-    archive = LATEST / "disks-majority.tar.gz"
+@each_release_with("disks-majority.tar.gz")
+def test_majority_data_keeps_its_values_and_etags(release: Path, tmp_path: Path) -> None:
+    archive = release / "disks-majority.tar.gz"
     with three_nodes(archive, tmp_path, "--architecture", "majority") as (_, node, _):
         check_values(node, 40)
         assert node.send("PUT", "/kv/seats/7", b"bob", {"If-None-Match": "*"})[0] == 412
         assert node.get("/kv/seats/7") == (200, b"ada")
         for expected in (200, 412):
             assert (
-                node.send("PUT", "/kv/seats/7", b"bob", {"If-Match": KEPT["etag"]})[0] == expected
+                node.send("PUT", "/kv/seats/7", b"bob", {"If-Match": kept(release)["etag"]})[0]
+                == expected
             )
-        assert checked_json("status of majority", "status", node.http)["architecture"] == "majority"
+        assert (
+            checked_json(release, "status of majority", "status", node.http)["architecture"]
+            == "majority"
+        )
 
 
-def test_data_of_a_cluster_with_a_secret_is_served(tmp_path: Path) -> None:
+@each_release_with("disks-secret.tar.gz")
+def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path) -> None:
     """n5 was down while `late/*` was written and `gone/*` was deleted."""
-    data = unpack(LATEST / "disks-secret.tar.gz", tmp_path)
+    data = unpack(release / "disks-secret.tar.gz", tmp_path)
     nodes: list[Node] = []
 
     def total(metric: str) -> float:
@@ -134,15 +147,15 @@ def test_data_of_a_cluster_with_a_secret_is_served(tmp_path: Path) -> None:
                 "--profile",
                 "lan",
             ]
-            options += ["--secret-file", LATEST / "secret.txt", "--rooms", LATEST / "rooms.py"]
-            options += ["--token-file", LATEST / "tokens.txt"]
+            options += ["--secret-file", release / "secret.txt", "--rooms", release / "rooms.py"]
+            options += ["--token-file", release / "tokens.txt"]
             options += ["--join", *(node.gossip for node in nodes)] if nodes else []
             nodes.extend(stack.enter_context(started(1, "node", *options)))
 
         for name in ("n1", "n2", "n3", "n4"):
             start(name)
         hints = ("masterless_hints", "masterless_hints_expired_total")
-        wait_until(lambda: sum(map(total, hints)) >= KEPT["hints"])
+        wait_until(lambda: sum(map(total, hints)) >= kept(release)["hints"])
         start("n5")
         first, last = nodes[0], nodes[4]
         masterless("status", first.http, "--wait", 30, env=WITH_TOKEN)
@@ -151,18 +164,24 @@ def test_data_of_a_cluster_with_a_secret_is_served(tmp_path: Path) -> None:
         check_siblings_and_room(first, WRITE)
         assert {last.get(f"/kv/late/{n}?r=3", READ) for n in range(20)} == {(200, b"late")}
         assert {last.get(f"/kv/gone/{n}?r=3", READ)[0] for n in range(20)} == {404}
-        check_updates_of_old_values(first)
+        check_updates_of_old_values(release, first)
         check_room_of_an_application(first)
         check_tokens(first)
         assert total("masterless_disk_damaged_total") == 0
-        run_python(LATEST / "program_sealed.py", first.http, LATEST / "secret.txt", env=WITH_TOKEN)
-        check_json_outputs(first, tmp_path / "home")
+        if (program := release / "program_sealed.py").exists():
+            run_python(program, first.http, release / "secret.txt", env=WITH_TOKEN)
+        check_json_outputs(release, first, tmp_path / "home")
 
 
-def check_updates_of_old_values(node: Node) -> None:
+def check_updates_of_old_values(release: Path, node: Node) -> None:
     status, body, headers = node.send("GET", "/kv/compat/%C3%A4%20bytes", None, READ)
     assert (status, body, headers["Content-Type"]) == (200, bytes(range(256)), "image/png")
-    node.send("PUT", "/kv/compat/forked", b"one", WRITE | {"X-Masterless-Context": KEPT["context"]})
+    node.send(
+        "PUT",
+        "/kv/compat/forked",
+        b"one",
+        WRITE | {"X-Masterless-Context": kept(release)["context"]},
+    )
     assert node.get("/kv/compat/forked", READ) == (200, b"one")
     node.send("POST", "/kv/compat/count?type=counter", {"add": 1}, WRITE)
     assert node.json("/kv/compat/count", READ)["value"] == 13
@@ -187,10 +206,12 @@ def check_tokens(node: Node) -> None:
     assert node.get("/healthz")[0] == 200
 
 
-def check_json_outputs(node: Node, home: Path) -> None:
-    status = checked_json("status", "status", "prod", env=with_settings(home, node.http))
+def check_json_outputs(release: Path, node: Node, home: Path) -> None:
+    status = checked_json(
+        release, "status", "status", "prod", env=with_settings(release, home, node.http)
+    )
     assert (status["fine"], len(status["nodes"])) == (True, 5)
     for command in ("members", "ring", "rooms"):
-        checked_json(command, command, node.http, env=WITH_TOKEN)
+        checked_json(release, command, command, node.http, env=WITH_TOKEN)
     for path in ("/healthz", "/rooms"):
-        assert not missing_keys(path, json_keys(node.json(path, READ)))
+        assert not missing_keys(release, path, json_keys(node.json(path, READ)))

@@ -13,20 +13,22 @@ import pytest
 
 from cluster.compat.restore import ROWS
 from cluster.compat.tables import MOVED, RENAMED
-from tests.compat.names import HERE, old, problems
+from tests.compat.names import old, problems
+from tests.compat.support import each_release_with
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
-def releases_with(file: str) -> Any:
-    releases = sorted(path.parent for path in HERE.glob(f"*/{file}"))
-    assert releases
-    return pytest.mark.parametrize("release", releases, ids=lambda path: path.name)
-
-
-@releases_with("names.txt")
+@each_release_with("names.txt")
 def test_every_name_can_be_used_as_before(release: Path) -> None:
-    found = list(problems(release))
+    found = list(problems(release / "names.txt"))
+    assert not found, "\n".join(found)
+
+
+@each_release_with("manual_names.txt")
+def test_every_name_in_the_manual_can_be_used_as_before(release: Path) -> None:
+    """The list also has the members of the documented types that the API returns."""
+    found = list(problems(release / "manual_names.txt"))
     assert not found, "\n".join(found)
 
 
@@ -71,7 +73,7 @@ def option_problems(parser: argparse.ArgumentParser, before: dict[str, Any]) -> 
             yield f"{flag} rejects {sorted(lost)}"
 
 
-@releases_with("commands.json")
+@each_release_with("commands.json")
 def test_every_command_flag_and_choice_is_accepted(release: Path) -> None:
     found: list[str] = []
     for command, before in json.loads((release / "commands.json").read_text("utf-8")).items():

@@ -12,8 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.compat.support import (
-    LATEST,
-    RELEASES,
+    each_release_with,
     json_keys,
     masterless,
     missing_keys,
@@ -23,25 +22,34 @@ from tests.compat.support import (
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 
-
-def export(recording: str, file: Path, *options: object, env: dict[str, str] | None = None) -> str:
+def export(recording: Path, file: Path, *options: object, env: dict[str, str] | None = None) -> str:
     env = env or {"HOME": str(file.parent), "XDG_CONFIG_HOME": str(file.parent)}
-    masterless("replay", LATEST / recording, "--export", file, "--size", "80x24", *options, env=env)
+    masterless("replay", recording, "--export", file, "--size", "80x24", *options, env=env)
     return file.read_text("utf-8")
 
 
-@each_release
+@each_release_with("program_recording.py")
 def test_program_reads_its_recording(release: Path) -> None:
     run_python(release / "program_recording.py", release / "killed-n3.rec")
 
 
-def test_program_reads_a_recording_of_redis() -> None:
-    run_python(LATEST / "program_redis.py", LATEST / "redis.rec")
+@each_release_with("program_api.py")
+def test_program_uses_the_public_api(release: Path) -> None:
+    run_python(release / "program_api.py", release)
 
 
-@each_release
+@each_release_with("lesson.md")
+def test_lesson_can_be_completed(release: Path) -> None:
+    masterless("learn", release / "lesson.md", "--check")
+
+
+@each_release_with("program_redis.py")
+def test_program_reads_a_recording_of_redis(release: Path) -> None:
+    run_python(release / "program_redis.py", release / "redis.rec")
+
+
+@each_release_with("program_simulator.py")
 @pytest.mark.parametrize("program", ["program_simulator.py", "program_arguments.py"])
 def test_program_runs(release: Path, program: str) -> None:
     run_python(release / program)
@@ -51,22 +59,28 @@ def test_program_runs(release: Path, program: str) -> None:
     ("recording", "file", "node"),
     [("killed-n3.rec", "page.html", "n3"), ("redis.rec", "film.cast", "r24701")],
 )
-def test_recording_is_exported(recording: str, file: str, node: str, tmp_path: Path) -> None:
-    assert node in export(recording, tmp_path / file, "--at", 2, "--for", 0.5)
+@each_release_with("redis.rec")
+def test_recording_is_exported(
+    release: Path, recording: str, file: str, node: str, tmp_path: Path
+) -> None:
+    assert node in export(release / recording, tmp_path / file, "--at", 2, "--for", 0.5)
 
 
-def test_settings_file_has_the_effect_of_its_flags(tmp_path: Path) -> None:
+@each_release_with("config.toml")
+def test_settings_file_has_the_effect_of_its_flags(release: Path, tmp_path: Path) -> None:
+    recording = release / "killed-n3.rec"
     flags = ("--theme", "light", "--glyphs", "ascii", "--reduced-motion")
-    by_file = export("killed-n3.rec", tmp_path / "a.svg", env=with_settings(tmp_path / "home"))
-    assert by_file == export("killed-n3.rec", tmp_path / "b.svg", *flags)
-    assert by_file != export("killed-n3.rec", tmp_path / "c.svg")
+    by_file = export(recording, tmp_path / "a.svg", env=with_settings(release, tmp_path / "home"))
+    assert by_file == export(recording, tmp_path / "b.svg", *flags)
+    assert by_file != export(recording, tmp_path / "c.svg")
 
 
-def test_every_claim_of_the_deck_is_verified(tmp_path: Path) -> None:
-    masterless("talk", LATEST / "deck.md", "--check", "--json", tmp_path / "report.json")
+@each_release_with("deck.md")
+def test_every_claim_of_the_deck_is_verified(release: Path, tmp_path: Path) -> None:
+    masterless("talk", release / "deck.md", "--check", "--json", tmp_path / "report.json")
     report = (tmp_path / "report.json").read_text("utf-8")
-    blocks = re.findall(r"```claim\n(.*?)```", (LATEST / "deck.md").read_text("utf-8"), re.DOTALL)
+    blocks = re.findall(r"```claim\n(.*?)```", (release / "deck.md").read_text("utf-8"), re.DOTALL)
     claims = [line.partition(":")[0] for block in blocks for line in block.splitlines()]
     assert claims
     assert [claim for claim in claims if claim not in report] == []
-    assert not missing_keys("talk --json", json_keys(json.loads(report)))
+    assert not missing_keys(release, "talk --json", json_keys(json.loads(report)))

@@ -88,7 +88,8 @@ def masterless(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.real
 @pytest.mark.xdist_group("real")
 @pytest.mark.parametrize(
-    ("release", "architecture"), [*((release, ()) for release in RELEASES), ("72649a08", MAJORITY)]
+    ("release", "architecture"),
+    [*((release, ()) for release in RELEASES), ("72649a08", MAJORITY), ("0dc9d3c8", MAJORITY)],
 )
 async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
     release: str, architecture: tuple[str, ...], tmp_path: Path
