@@ -25,13 +25,22 @@ _WORKER_COMMAND = "from cluster.sim.workers import serve;"  # verbatim
 """The start of the `python -c` command with which the simulator runs a worker process."""
 
 
+def _imports_submodule(package: str, name: str, caller: FrameType) -> bool:
+    """Return whether the caller is `from package import name`, which looks for an attribute before it
+    imports the submodule of that name.
+    """
+    if not caller.f_code.co_filename.startswith(_IMPORTLIB):
+        return False
+    return PathFinder.find_spec(name, vars(sys.modules[package]).get("__path__", ())) is not None
+
+
 def old_name(module: str, name: str, caller: FrameType) -> object:
     """Return the value of the deprecated name `module.name`. This function implements the module's
     `__getattr__`.
     """
     # `from module import *` is only valid at module level. Other callers don't see the list.
     star_import = name == "__all__" and caller.f_code.co_name == "<module>"
-    if name.startswith("__") and not star_import:
+    if (name.startswith("__") and not star_import) or _imports_submodule(module, name, caller):
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     from cluster.compat import restore
 
