@@ -206,30 +206,32 @@ def _cannot_import(error: ImportError) -> Never:
 
 
 ADD = (
-    "tui.cli.run:add",
+    "tui.cli.commands.run:add",
     "talk.learn.cli:add",
     "talk.cli:add",
-    "tui.cli.inspection:add",
-    "tui.cli.inspection:add_recordings",
-    "tui.cli.operate:add_partitions",
-    "tui.cli.kv:add",
-    "tui.cli.rooms:add",
-    "tui.cli.flow:add",
-    "tui.cli.operate:add_fault",
-    "tui.cli.sim:add",
-    "tui.cli.compare:add",
-    "tui.cli.compare:add_pair",
+    "tui.cli.commands.inspection:add",
+    "tui.cli.commands.inspection:add_recordings",
+    "tui.cli.commands.operate:add_partitions",
+    "tui.cli.commands.kv:add",
+    "tui.cli.commands.rooms:add",
+    "tui.cli.commands.flow:add",
+    "tui.cli.commands.operate:add_fault",
+    "tui.cli.commands.sim:add",
+    "tui.cli.commands.compare:add",
+    "tui.cli.commands.compare:add_pair",
     "talk.cli:add_overlay",
-    "tui.cli.run:add_maelstrom",
-    "tui.cli.guide:add",
+    "tui.cli.commands.run:add_maelstrom",
+    "tui.cli.commands.guide:add",
 )
 """Functions that register commands, in `--help` order. They are imported only until the requested
 command is found.
 """
 _ADD_OF_CLIENT_COMMAND = {
-    **dict.fromkeys(("status", "members", "ring", "incidents"), ("tui.cli.inspection:add",)),
-    "kv": ("tui.cli.kv:add",),
-    **dict.fromkeys(("rooms", "room"), ("tui.cli.rooms:add",)),
+    **dict.fromkeys(
+        ("status", "members", "ring", "incidents"), ("tui.cli.commands.inspection:add",)
+    ),
+    "kv": ("tui.cli.commands.kv:add",),
+    **dict.fromkeys(("rooms", "room"), ("tui.cli.commands.rooms:add",)),
 }
 """Modules for the commands that scripts call often. These commands start faster by skipping the
 rest of `ADD`.
@@ -328,8 +330,8 @@ def parser(called: list[str], prog: str) -> Parser:
     from importlib import import_module
 
     from cluster.version import VERSION
-    from tui.cli.help_layout import ExamplesFormatter
     from tui.cli.parser import Commands, Parser
+    from tui.cli.text.help_layout import ExamplesFormatter
 
     top = Parser(
         prog=prog,

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, show, warn
-from tui.saving import is_device, replace_text
+from tui.dashboard.saving import is_device, replace_text
 
 if TYPE_CHECKING:
     from cluster.experiments.pair_record import PairRecord

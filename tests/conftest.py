@@ -16,7 +16,7 @@ from xdist.scheduler import LoadGroupScheduling
 SEEDS_QUICK = 2
 """Of the values of a parameter called `seed`; what goes beyond is marked slow."""
 SHARED_SCENARIOS = (
-    ("tests/tui/status/", "tests/tui/screens/test_chrome.py"),
+    ("tests/tui/status/", "tests/tui/screens/chrome/test_chrome.py"),
     ("tests/tui/engines/redis/",),
     ("tests/tui/engines/etcd/",),
 )

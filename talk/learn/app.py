@@ -34,20 +34,27 @@ from talk.learn.screen import (
 )
 from talk.learn.session import FactForwarder, LessonSession
 from talk.pictures.animations import FilmPlayer
-from tui.actions import FaultInjector
 from tui.app import ignore_suspend, leave_on_signal
-from tui.dashboard import SMALLEST, SWITCH, DashboardOptions, FactSink, FactSource, MasterlessApp
+from tui.dashboard.actions import FaultInjector
+from tui.dashboard.app import (
+    SMALLEST,
+    SWITCH,
+    DashboardOptions,
+    FactSink,
+    FactSource,
+    MasterlessApp,
+)
+from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.selection import Selection
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.draw.themes import AppearanceOptions
-from tui.frame_widget import FrameView
 from tui.names import TAB_DIGITS, Action
 from tui.recording.timeline import is_drawable
 from tui.scene import Scene
-from tui.screens import home
-from tui.screens.prompt import paint_typing
-from tui.screens.start import paint_start
-from tui.selection import Selection
+from tui.screens.chrome.prompt import paint_typing
+from tui.screens.overview import screen as home
+from tui.screens.sheets.start import paint_start
 from tui.view.model import ClusterView
 
 IDLE_S: Final = 0.05

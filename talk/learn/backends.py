@@ -17,7 +17,7 @@ from talk.learn.lesson import KEY_VERBS
 from talk.stage.backend import ActResult, Progress, TalkBackend, TalkBackendError
 from talk.stage.live import LiveBackend
 from talk.stage.simulated import SimulatedBackend
-from tui.key_inspector import read_replica
+from tui.dashboard.key_inspector import read_replica
 from tui.sources.http_keys import HttpKeyStore
 from tui.sources.simulated_keys import as_copies, with_result
 from tui.view.key_operation import KeyOperation, describe_operation

@@ -11,7 +11,7 @@ from talk.learn.card_text import Paragraph, Section, card_prompt, card_sections
 from talk.learn.state import LessonState
 from tui.draw.frame import Button, Frame, StyledText, ink_at, ink_index
 from tui.draw.panel import Box, first_fitting, fit, paint_chip, paint_panel
-from tui.screens.wrapping import wrap
+from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
 _WORD: Final = re.compile(r"\s+|\S+")

@@ -77,7 +77,7 @@ def run_tutorial(
 ) -> int:
     """Alternate between the tutorial and the demo until the user quits. Return the exit status."""
     from talk.learn.app import run_lessons
-    from tui.dashboard import SWITCH
+    from tui.dashboard.app import SWITCH
 
     lessons = lessons or _find_lessons("")[0]
     while (status := run_async(run_lessons(lessons, first, appearance, SEED))) == SWITCH:

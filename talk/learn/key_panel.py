@@ -6,9 +6,9 @@ from cluster.membership.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
-from tui.status.coverage import common_ring, node_state
-from tui.status.key_detail import locate_key, relation, value_text
-from tui.status.masters import architecture_of, leaders
+from tui.status.details.key_detail import locate_key, relation, value_text
+from tui.status.health.masters import architecture_of, leaders
+from tui.status.state.coverage import common_ring, node_state
 from tui.view.model import KeyCopy
 
 

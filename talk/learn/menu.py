@@ -9,8 +9,8 @@ from talk.learn.card import paint_sheet_border, paste_sheet
 from talk.learn.lesson import Lesson
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_chip
-from tui.screens.sheet import centered
-from tui.screens.wrapping import wrap
+from tui.screens.panels.wrapping import wrap
+from tui.screens.sheets.sheet import centered
 from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (

@@ -10,7 +10,7 @@ from platformdirs import user_state_path
 
 from cluster.input_limits import read_file
 from cluster.text_files import decode_text, has_encoding_mark
-from tui.saving import replace_text
+from tui.dashboard.saving import replace_text
 
 _BYTES_MAX: Final = 65_536
 

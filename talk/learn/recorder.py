@@ -18,8 +18,8 @@ from tui.draw.panel import Box
 from tui.draw.svg import element, runs
 from tui.draw.themes import Theme
 from tui.scene import Scene
-from tui.screens.verdict_bar import paint_verdict
-from tui.status.story_selection import EMPTY_SELECTION, keep_stories
+from tui.screens.chrome.verdict_bar import paint_verdict
+from tui.status.stories.story_selection import EMPTY_SELECTION, keep_stories
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND

@@ -24,21 +24,21 @@ from tui.draw.frame import Button, Frame, Ink, ink_index
 from tui.draw.panel import Box, paint_panel
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens import home
-from tui.screens.chrome import paint_chrome
-from tui.screens.events import paint_events_panel
-from tui.screens.footer import plainly
-from tui.screens.key_lookup import paint_lookup_panel
-from tui.screens.layout import body_box
-from tui.screens.matrix_tiles import paint_matrix_panel
-from tui.screens.membership_panel import paint_membership_panel
+from tui.screens.chrome.footer import plainly
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.chrome.tabs import BAR
+from tui.screens.events.screen import paint_events_panel
+from tui.screens.messages.sequence_panel import paint_messages_panel
 from tui.screens.observed.picture import paint_cluster_panel
-from tui.screens.recovery_panel import paint_recovery_panel
-from tui.screens.ring_state import marked_location
-from tui.screens.sequence_panel import paint_messages_panel
-from tui.screens.sheet import centered
-from tui.screens.tabs import BAR
-from tui.screens.wrapping import fit_sentence
+from tui.screens.overview import screen as home
+from tui.screens.overview.membership_panel import paint_membership_panel
+from tui.screens.panels.matrix_tiles import paint_matrix_panel
+from tui.screens.panels.ring_state import marked_location
+from tui.screens.panels.wrapping import fit_sentence
+from tui.screens.recovery.panel import paint_recovery_panel
+from tui.screens.ring.key_lookup import paint_lookup_panel
+from tui.screens.sheets.sheet import centered
 from tui.view.model import KeyCopy
 
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US

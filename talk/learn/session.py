@@ -17,7 +17,7 @@ from talk.learn.state import LessonState, Outcome
 from talk.stage.claims import describe_predicate
 from talk.stage.measures import KeyEvidence
 from talk.stage.performance import Performance, SlideOutcome
-from tui.status.agreement import live_observers
+from tui.status.state.agreement import live_observers
 from tui.view.model import KeyCopy
 
 TICK_US: Final = 100 * MS

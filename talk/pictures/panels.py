@@ -13,17 +13,17 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.cluster_picture import legend, paint_border, paint_picture, summarise
-from tui.screens.followed import playing_rows, shown_arrows
-from tui.screens.matrix_tiles import paint_matrix_panel
-from tui.screens.recovery_chart import paint_chart
-from tui.screens.recovery_panel import paint_incident_panel
-from tui.screens.ring_state import key_location
-from tui.screens.sequence_diagram import DiagramStyle, choose_lanes, paint_diagram
-from tui.screens.stages import shown_incident, stages_of
-from tui.status.masters import architecture_of
-from tui.status.sequence import sequence_of
-from tui.status.stories import title
+from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lanes, paint_diagram
+from tui.screens.panels.cluster_picture import legend, paint_border, paint_picture, summarise
+from tui.screens.panels.followed import playing_rows, shown_arrows
+from tui.screens.panels.matrix_tiles import paint_matrix_panel
+from tui.screens.panels.ring_state import key_location
+from tui.screens.panels.stages import shown_incident, stages_of
+from tui.screens.recovery.chart import paint_chart
+from tui.screens.recovery.panel import paint_incident_panel
+from tui.status.health.masters import architecture_of
+from tui.status.stories.sequence import sequence_of
+from tui.status.stories.story import title
 
 STAGES_ROWS: Final = 5
 """Height of the panel with the strip of recovery stages, in rows."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from talk.stage.measures import MEASURES, UNKNOWN, Args, Evidence, Measure, MeasuredValue
-from tui.status.coverage import common_ring
-from tui.status.key_detail import relation
+from tui.status.details.key_detail import relation
+from tui.status.state.coverage import common_ring
 from tui.view.key_operation import KeyOperation
 
 

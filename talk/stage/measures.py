@@ -46,10 +46,10 @@ from cluster.facts import (
 )
 from cluster.membership.members import MemberState, NodeId
 from talk.deck.model import Relation
-from tui.status.agreement import agreement, live_observers
-from tui.status.coverage import common_ring, partitions_by_replica_count, replicas_per_member
-from tui.status.masters import leaders
-from tui.status.rooms import check_rooms, room_host_liveness
+from tui.status.health.masters import leaders
+from tui.status.health.rooms import check_rooms, room_host_liveness
+from tui.status.state.agreement import agreement, live_observers
+from tui.status.state.coverage import common_ring, partitions_by_replica_count, replicas_per_member
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView, KeyCopy
 

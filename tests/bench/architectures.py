@@ -26,7 +26,7 @@ from cluster.experiments.compare import (
 )
 from cluster.experiments.compare_record import ArchitectureResult
 from cluster.sim.workers import WorkerPool
-from tui.cli.sim import jobs, seed_range
+from tui.cli.commands.sim import jobs, seed_range
 
 ENOUGH = 100
 """Number of seeds to run for an expectation that needn't hold for every seed."""

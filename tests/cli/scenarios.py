@@ -21,13 +21,10 @@ from cluster.streams.pipeline import FlowSpec
 from tests.tui.story import story
 from tests.world import World
 from tui.cli.cluster_queries import NodeRecords
+from tui.cli.commands.flow import pipeline_request
 from tui.cli.errors import CommandError, CommandErrorKind
-from tui.cli.flow import pipeline_request
-from tui.cli.incidents_text import IncidentsDocument, incidents
-from tui.cli.rooms_text import (
-    RoomsReport,
-    rooms,
-)
+from tui.cli.text.incidents_text import IncidentsDocument, incidents
+from tui.cli.text.rooms_text import RoomsReport, rooms
 from tui.fold.fold import fold
 from tui.view.model import LAB, OBSERVER, ClusterView
 

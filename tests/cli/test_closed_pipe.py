@@ -12,7 +12,7 @@ import masterless
 from cluster.client.protocol import HttpReply
 from cluster.client.transport import Transport
 from tests.tui.story import DEAD, QUIET, view_at
-from tui.cli import inspection, operate
+from tui.cli.commands import inspection, operate
 from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 
 

@@ -36,24 +36,21 @@ from tests.tui.story import (
     view_at,
 )
 from tui.cli.cluster_queries import NodeRecords
+from tui.cli.commands.kv import KvResponse, kv_notes
 from tui.cli.errors import CommandError
-from tui.cli.flow_text import PipelineWatch, merge_flows
 from tui.cli.http_requests import send_request
-from tui.cli.incidents_text import incidents, incidents_text
-from tui.cli.kv import KvResponse, kv_notes
-from tui.cli.partitions_text import (
+from tui.cli.text.flow_text import PipelineWatch, merge_flows
+from tui.cli.text.incidents_text import incidents, incidents_text
+from tui.cli.text.partitions_text import (
     forget_preview,
     plan_for,
     plan_text,
     transfers,
     transfers_text,
 )
-from tui.cli.rooms_text import (
-    explain_missing_rooms,
-    rooms_text,
-)
-from tui.cli.status_text import status, status_text
-from tui.status.restarts import restart_blocker
+from tui.cli.text.rooms_text import explain_missing_rooms, rooms_text
+from tui.cli.text.status_text import status, status_text
+from tui.status.health.restarts import restart_blocker
 from tui.view.model import NodeView
 
 pytestmark = pytest.mark.wording

@@ -10,7 +10,7 @@ from unittest import mock
 
 import masterless
 from tests.docs.markdown import anchor, code_list, fenced, page, sentence, table
-from tui.cli.guide import called_from_anywhere
+from tui.cli.commands.guide import called_from_anywhere
 
 PROG = "./demo.sh"
 INTRODUCTION = """

@@ -22,10 +22,10 @@ from cluster.faults import FaultOrder
 from cluster.membership.members import NodeId
 from cluster.sim.interactive import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
 from cluster.sim.manual_requests import ManualRequest, ReplicaQuery
+from tui.dashboard.key_operations import choose_node
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
-from tui.key_operations import choose_node
 from tui.names import ScreenName
 from tui.recording.reader import Recording
 from tui.recording.rec_format import TimelineStatus

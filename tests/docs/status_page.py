@@ -12,8 +12,9 @@ from msgspec import inspect as types
 
 from cluster.findings import AlarmCode, NoticeCode, StatementCode
 from tests.docs.markdown import page, table
-from tui.cli import errors, status_text
-from tui.status.causes import Cause
+from tui.cli import errors
+from tui.cli.text import status_text
+from tui.status.health.causes import Cause
 
 TEXT = tomllib.loads(Path(__file__).with_name("status_text.toml").read_text("utf-8"))
 JSON_TYPES = {

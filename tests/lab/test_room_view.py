@@ -12,7 +12,7 @@ from cluster.lab.room_load import RoomPlayers, RoomsOptions
 from cluster.membership.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.cli.http_requests import send_request
-from tui.status.rooms import check_rooms, home_of
+from tui.status.health.rooms import check_rooms, home_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 ROOMS = 24

@@ -7,7 +7,7 @@ import pytest
 from cluster.api.http_client import HttpApiClient
 from cluster.membership.members import NodeId
 from tests.real.stage import Stage, now, stage
-from tui.status.alarms import alarms, lost_disks
+from tui.status.health.alarms import alarms, lost_disks
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 

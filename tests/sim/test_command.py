@@ -28,9 +28,9 @@ from cluster.sim.trial import (
     options_of,
 )
 from tests.message_data import extract_data
+from tui.cli.commands.sim import SCHEDULES
+from tui.cli.commands.sim_check import write_histories
 from tui.cli.errors import CommandError
-from tui.cli.sim import SCHEDULES
-from tui.cli.sim_check import write_histories
 
 ROOT = Path(__file__).parents[2]
 SHORT = TrialOrder(1, "kills", 3 * SECOND, nodes=3)

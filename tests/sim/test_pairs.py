@@ -20,7 +20,7 @@ from cluster.experiments.pairs_broadcast import run_full_mesh
 from cluster.experiments.pairs_overload import run_one_queue, run_three_queues, slope
 from cluster.experiments.pairs_placement import run_modulo
 from cluster.rooms.quiz import BEHAVIOURS
-from tui.cli.compare_text import pair_document, pair_text
+from tui.cli.text.compare_text import pair_document, pair_text
 
 ROOT = Path(__file__).parents[2]
 SEED = 1

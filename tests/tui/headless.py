@@ -11,9 +11,9 @@ from cluster.faults import FaultOrder
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from tests.tui.story import QUIET, story
-from tui.actions import FaultInjector
-from tui.dashboard import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
-from tui.frame_widget import FrameView
+from tui.dashboard.actions import FaultInjector
+from tui.dashboard.app import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
+from tui.dashboard.frame_widget import FrameView
 from tui.names import ScreenName
 from tui.recording.timeline import is_drawable
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tui.draw.frame import Frame, ink_at
 from tui.draw.themes import is_known_role
-from tui.screens.layout import body_box
+from tui.screens.chrome.layout import body_box
 
 GOLDEN = Path(__file__).parent / "golden"
 

@@ -9,14 +9,14 @@ from msgspec.structs import replace
 
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
-from tui.dashboard import DashboardOptions
+from tui.dashboard.app import DashboardOptions
+from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowReplay
 from tui.fold.fold import fold
 from tui.footer import fit_actions, footer_actions
 from tui.keys import KEYS
 from tui.names import ScreenName
 from tui.recording.timeline import LiveBuffer, TimelineView
 from tui.scene import Scene
-from tui.slow_replay import LEAD_US, NO_FAILURE, SlowReplay
 from tui.view.model import ClusterView
 
 

@@ -7,11 +7,11 @@ import pytest
 import masterless
 from tests.tui.picture import assert_known_roles
 from tests.tui.story import DEAD, view_at
-from tui.cli.guide import pages
+from tui.cli.commands.guide import pages
 from tui.draw.frame import Frame
 from tui.names import TAB_DIGITS
 from tui.scene import Scene
-from tui.screens.term_sheet import paint_term
+from tui.screens.sheets.term_sheet import paint_term
 from tui.terms import TERM_NAMES, TERMS, look_up, suggest
 
 

@@ -10,8 +10,8 @@ from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from tests.tui.story import DEAD, KILLED, N4, QUIET, SUSPECTED, view_at
 from tui.draw.frame import Jump
-from tui.screens.links import finding_target, line_links, text_links
-from tui.status.verdict import SHORT_MAX, TEXT_MAX, verdict
+from tui.screens.panels.links import finding_target, line_links, text_links
+from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 
 MOMENTS = [QUIET, KILLED + 500_000, SUSPECTED, DEAD, DEAD + 4_000_000, DEAD + 12_000_000]
 NUMBER_START = re.compile(r"(?<![\w.-])\d")

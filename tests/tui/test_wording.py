@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tui import actions, app, compare_player, dashboard, pointer, saving
+from tui import app
+from tui.dashboard import actions, compare_player, pointer, saving
+from tui.dashboard import app as dashboard
 from tui.recording import timeline
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import MAGIC

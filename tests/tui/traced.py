@@ -14,9 +14,9 @@ from tests.world import World
 from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.status.stories import Story, build_story, story_roots
-from tui.status.story_selection import StorySelection
-from tui.status.trace_index import TraceIndex
+from tui.status.stories.story import Story, build_story, story_roots
+from tui.status.stories.story_selection import StorySelection
+from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
 
 KEY = b"room:7/a1"

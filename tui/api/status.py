@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from cluster.analysis.incident_stages import Incident
 from cluster.findings import Finding
-from tui.cli.status_text import status, status_text, to_json
-from tui.status.findings import findings
+from tui.cli.text.status_text import status, status_text, to_json
+from tui.status.health.findings import findings
 from tui.view.model import ClusterView
 
 

@@ -8,8 +8,8 @@ from typing import Any
 from cluster.compat.signatures import stand_in
 from cluster.faults import ORDERS, FaultOrder
 from cluster.membership.members import NodeId
-from tui.actions import FaultInjector, FaultQueue
 from tui.commands import InjectFault, ShowNode
+from tui.dashboard.actions import FaultInjector, FaultQueue
 from tui.view.model import ClusterView
 
 

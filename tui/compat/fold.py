@@ -14,7 +14,7 @@ from cluster.facts import Fact
 from cluster.membership.members import NodeId
 from tui.fold.draft import ViewDraft
 from tui.fold.fold import KINDS, describe_fact
-from tui.status.external_systems import slot_table_phrase
+from tui.status.text.external_systems import slot_table_phrase
 from tui.view.model import ClusterView, NodeView
 
 

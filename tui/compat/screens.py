@@ -12,9 +12,9 @@ from cluster.membership.members import NodeId
 from tui.draw.frame import Frame
 from tui.keys import Key, footer_label
 from tui.scene import Scene
-from tui.screens.parts import filtered_lines, matches_filter, paint_event
-from tui.status.coverage import common_ring
-from tui.status.trace_index import TraceIndex
+from tui.screens.panels.parts import filtered_lines, matches_filter, paint_event
+from tui.status.state.coverage import common_ring
+from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import joined, source_label
 from tui.view.model import ClusterView, Sample
 from tui.view.series import per_second
@@ -66,7 +66,7 @@ def word(key: Key, scene: Scene) -> str:
 
 def get_ahead(screen: str, scene: Scene, width: int, height: int) -> None:
     if screen == "plots":
-        from tui.screens.plots import ahead
+        from tui.screens.metrics.screen import ahead
 
         ahead(scene, width, height)
 

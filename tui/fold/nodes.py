@@ -40,7 +40,7 @@ from cluster.facts import (
 )
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import HintCount, RingTable, TransferRow, TreeComparison
-from tui.status.agreement import (
+from tui.status.state.agreement import (
     RECENT_US,
     connected_components,
     considered_dead_by,
@@ -50,7 +50,7 @@ from tui.status.agreement import (
 from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
 from tui.view.trace import family_totals
 
-# `OpinionCounts` computes the same results as `tui.status.agreement`, but incrementally. Scanning
+# `OpinionCounts` computes the same results as `tui.status.state.agreement`, but incrementally. Scanning
 # the whole membership matrix after each fact takes seconds with hundreds of nodes. A fact changes
 # one cell or one row, and `NodeRows` records which rows were written. Only a column that some
 # observers lack is evaluated in full. A poll of 200 observers and 300 members, of which 12 join or

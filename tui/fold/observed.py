@@ -13,7 +13,7 @@ from cluster.facts import (
     TrafficObserved,
 )
 from cluster.observed import NodeRecovery, ObservedGroup, ObservedRing
-from tui.status.observed import ring_title, skipped_text, stage_progress
+from tui.status.state.observed import ring_title, skipped_text, stage_progress
 from tui.view.format import Phrase, counted, duration
 from tui.view.model import RECOVERIES_MAX, ObservedState
 

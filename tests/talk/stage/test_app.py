@@ -16,9 +16,9 @@ from talk.stage.performance import Performance
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
-from tui.screens.followed import playing_rows
-from tui.status.sequence import sequence_of
-from tui.status.stories import operation_kind
+from tui.screens.panels.followed import playing_rows
+from tui.status.stories.sequence import sequence_of
+from tui.status.stories.story import operation_kind
 
 
 def stage(clock: Callable[[], float] = monotonic) -> StageApp:

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from talk.stage.beam import BeamCluster, is_elixir_installed
-from tui.status.rooms import check_rooms
+from tui.status.health.rooms import check_rooms
 
 ROOT = Path(__file__).parents[3]
 GONE_WITHIN_S = 20.0

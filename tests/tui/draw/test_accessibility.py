@@ -14,11 +14,11 @@ from tests.tui.headless import (
     see_text,
 )
 from tests.tui.story import DEAD, QUIET, SECOND, scene_at
-from tui.dashboard import DashboardOptions
+from tui.dashboard.app import DashboardOptions
+from tui.dashboard.frame_widget import FrameView
 from tui.draw.themes import Appearance, AppearanceOptions, changed_appearance, initial_appearance
-from tui.frame_widget import FrameView
 from tui.glyphs import SETS, GlyphSet, ascii_only, spell_for_glyphs
-from tui.status.coverage import NodeState, StateName
+from tui.status.state.coverage import NodeState, StateName
 
 TERMINAL = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
 

@@ -9,9 +9,9 @@ from rich.cells import cell_len
 from rich.console import Console
 from textual.app import App, ComposeResult
 
+from tui.dashboard.frame_widget import FrameView
 from tui.draw.frame import Cells, Frame, Ink, ink_index
 from tui.draw.themes import Appearance
-from tui.frame_widget import FrameView
 
 SIZE = 30, 8
 INKS = [ink_index(Ink(role)) for role in ("", "good", "owner3")]

@@ -15,8 +15,8 @@ from tui.draw.panel import fit
 from tui.draw.svg import runs
 from tui.draw.themes import Theme
 from tui.line_editor import TypedLine
-from tui.screens.prompt import paint_input
-from tui.screens.wrapping import wrap
+from tui.screens.chrome.prompt import paint_input
+from tui.screens.panels.wrapping import wrap
 from tui.view.key_operation import KeyOperation
 from tui.view.text_width import char_width, is_narrow
 

@@ -16,13 +16,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.findings import Finding
-from tui.cli.status_text import Status
+from tui.cli.text.status_text import Status
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError
 from tui.engines.poll import Poll
 from tui.scene import Scene
-from tui.screens import home
-from tui.status.finding_text import describe
+from tui.screens.overview import screen as home
+from tui.status.text.finding_text import describe
 from tui.view.model import ClusterView
 
 

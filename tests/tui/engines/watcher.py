@@ -10,11 +10,11 @@ from time import monotonic, time_ns
 from cluster.analysis.incident_stages import Incident
 from cluster.facts import Fact
 from cluster.membership.members import MemberState, NodeId
-from tui.cli.status_text import status
+from tui.cli.text.status_text import status
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignSource
-from tui.status.agreement import agreement
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
+from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 from types import ModuleType
 
 from tests.tui.engines.scenario import Observation, Scenario
-from tui.status.finding_text import describe
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
+from tui.status.text.finding_text import describe
 
 
 def _messages(seen: Observation) -> str:

@@ -44,7 +44,7 @@ from tests.tui.story import (
 )
 from tests.world import World
 from tui.fold.fold import fold
-from tui.status.event_log import belief_text
+from tui.status.text.event_log import belief_text
 from tui.view.model import EVENTS_MAX, LAB, MESSAGES_MAX, OBSERVER, SAMPLES_US, ClusterView
 
 N1, N2 = NodeId("n1"), NodeId("n2")

@@ -46,7 +46,7 @@ from tests.tui.rooms_story import (
     view_at,
 )
 from tui.fold.fold import fold
-from tui.status.event_log import burst_phrase, recovery_phrase
+from tui.status.text.event_log import burst_phrase, recovery_phrase
 from tui.view import model
 from tui.view.model import EVENTS_MAX, LAB, ClusterView
 

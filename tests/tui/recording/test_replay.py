@@ -24,11 +24,11 @@ from tests.tui.headless import (
 )
 from tests.tui.recording.test_recording import recorded as written
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, story
-from tui.dashboard import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
+from tui.dashboard.app import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
+from tui.dashboard.saving import ALREADY_RECORDED
 from tui.keys import SCREENS
 from tui.recording.reader import Recording
 from tui.recording.timeline import TimelineView, is_drawable
-from tui.saving import ALREADY_RECORDED
 from tui.view.model import ClusterView
 
 

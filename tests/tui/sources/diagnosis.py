@@ -1,7 +1,7 @@
 """Reads the diagnosis of a polled cluster without looking at any text."""
 
-from tui.cli.status_text import status
-from tui.status.agreement import agreement
+from tui.cli.text.status_text import status
+from tui.status.state.agreement import agreement
 
 
 def reasons(view, now):

@@ -14,20 +14,25 @@ from cluster.membership.members import MemberState, NodeId
 from tests.tui.picture import assert_golden_body
 from tests.tui.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.story import START
-from tui.cli.status_text import status, to_json
+from tui.cli.text.status_text import status, to_json
 from tui.draw.frame import Frame
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.engines.registry import with_secret_file, without_secrets
 from tui.engines.serf.replies import parse_log_fact
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens import flow, home, key, matrix, node, plots, recovery, ring, rooms
+from tui.screens.keys import screen as key
+from tui.screens.members import screen as matrix
+from tui.screens.messages import screen as flow
+from tui.screens.metrics import screen as plots
+from tui.screens.node import screen as node
+from tui.screens.overview import screen as home
+from tui.screens.recovery import screen as recovery
+from tui.screens.ring import screen as ring
+from tui.screens.rooms import screen as rooms
 from tui.sources.poll_facts import PollDiffer
-from tui.status.external_systems import (
-    reports,
-    unavailable_reason,
-)
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
+from tui.status.text.external_systems import reports, unavailable_reason
 from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]

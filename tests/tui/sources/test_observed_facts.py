@@ -24,7 +24,7 @@ from tests.tui.observed_cluster import (
 from tui.engines.poll import Poll
 from tui.sources.observed_facts import NAMES_MAX, RINGS_MAX
 from tui.sources.recovery_tracker import RESTART_WAIT_US, RecoveryTracker
-from tui.status.observed import availability, place_key, process_list
+from tui.status.state.observed import availability, place_key, process_list
 from tui.view.pack import pack, unpack
 from tui.view.ring_ranges import below, build_layout, differing_fraction, shares
 

@@ -11,9 +11,9 @@ from textual.pilot import Pilot
 from cluster.config import SECOND
 from cluster.sim.interactive import STILL_REWINDING, Setup
 from cluster.sim.simulator import START
-from tests.tui.test_app import see, see_text, shown
-from tui.actions import FaultInjector
-from tui.dashboard import DashboardOptions, FactSink, FactSource, MasterlessApp
+from tests.tui.dashboard.test_app import see, see_text, shown
+from tui.dashboard.actions import FaultInjector
+from tui.dashboard.app import DashboardOptions, FactSink, FactSource, MasterlessApp
 from tui.keys import KEYS, offered
 from tui.sources.simulated import SimSource
 
@@ -97,7 +97,7 @@ async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
 
 async def test_simulation_keys_are_not_offered_without_a_simulation() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
-        from tui.dashboard import RecordedFacts
+        from tui.dashboard.app import RecordedFacts
 
         return RecordedFacts(()), None
 

@@ -15,7 +15,7 @@ from cluster.membership.members import NodeId
 from tests.tui.every_fact import EVERY
 from tests.tui.story import QUIET, scene_at, view_at
 from tui.fold.fold import fold
-from tui.screens.events import paint
+from tui.screens.events.screen import paint
 from tui.view.pack import pack, unpack
 
 N1 = NodeId("n1")

@@ -11,9 +11,9 @@ import pytest
 
 from tests.tui.status.scenarios import SCENARIOS
 from tui.scene import Scene
-from tui.screens.forecast import forecasts
-from tui.status.alarms import alarms, reason_text
-from tui.status.verdict import verdict
+from tui.screens.panels.forecast import forecasts
+from tui.status.health.alarms import alarms, reason_text
+from tui.status.health.verdict import verdict
 
 pytestmark = pytest.mark.wording
 EXPECTED = Path(__file__).with_name("wording.txt")

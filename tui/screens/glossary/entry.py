@@ -9,8 +9,8 @@ from msgspec import Struct
 from cluster.snapshot import ReportedFigure
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.status.coverage import common_ring
-from tui.status.external_systems import engine_info, unavailable_reason
+from tui.status.state.coverage import common_ring
+from tui.status.text.external_systems import engine_info, unavailable_reason
 
 Words = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""

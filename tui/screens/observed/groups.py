@@ -10,8 +10,8 @@ from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.table import Cell, paint_paragraphs
-from tui.screens.ring_state import node_labels
-from tui.status.observed import group_agreement_text, group_nodes, group_state
+from tui.screens.panels.ring_state import node_labels
+from tui.status.state.observed import group_agreement_text, group_nodes, group_state
 from tui.view.format import counted, joined
 from tui.view.text_width import center, text_width
 

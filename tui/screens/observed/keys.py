@@ -13,9 +13,9 @@ from tui.screens.observed.picture import paint_named_ring, shown_availability, s
 from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_role
 from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_lookup
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
-from tui.screens.ring_state import shorten
-from tui.status.external_systems import unavailable_reason
-from tui.status.observed import place_key, plural, ring_name, shown_ring
+from tui.screens.panels.ring_state import shorten
+from tui.status.state.observed import place_key, plural, ring_name, shown_ring
+from tui.status.text.external_systems import unavailable_reason
 from tui.view.key_hashes import key_problem
 
 _TWO_COLUMNS: Final = 100

@@ -5,14 +5,14 @@ from __future__ import annotations
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
-from tui.screens.events import paint_events_panel
-from tui.screens.node_data import engine_fields
+from tui.screens.events.screen import paint_events_panel
+from tui.screens.node.data_panel import engine_fields
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
-from tui.screens.parts import filtered_nodes, rows_around
-from tui.screens.ring_state import node_labels
-from tui.status.agreement import is_live
-from tui.status.coverage import node_states
+from tui.screens.panels.parts import filtered_nodes, rows_around
+from tui.screens.panels.ring_state import node_labels
+from tui.status.state.agreement import is_live
+from tui.status.state.coverage import node_states
 
 
 def paint_nodes_screen(frame: Frame, scene: Scene, body: Box) -> None:

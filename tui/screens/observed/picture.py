@@ -20,7 +20,8 @@ from tui.draw.ring_band import Arc, swatch
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.cluster_picture import (
+from tui.screens.messages.sequence_panel import paste_with_hits
+from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
     drawing_sides,
     legend,
@@ -31,9 +32,8 @@ from tui.screens.cluster_picture import (
     partition_arcs,
     summarise,
 )
-from tui.screens.ring_state import node_labels, ring_state, shorten
-from tui.screens.sequence_panel import paste_with_hits
-from tui.status.observed import (
+from tui.screens.panels.ring_state import node_labels, ring_state, shorten
+from tui.status.state.observed import (
     KeyPlacement,
     RingAvailability,
     agreement_text,
@@ -49,7 +49,7 @@ from tui.status.observed import (
     ring_name,
     shown_ring,
 )
-from tui.status.placement import Health
+from tui.status.state.placement import Health
 from tui.view.format import short_number, size
 from tui.view.key_hashes import key_problem
 from tui.view.ring_ranges import owners_of, range_lengths, ring_size, sample_ranges, shares

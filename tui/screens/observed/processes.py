@@ -12,9 +12,9 @@ from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.table import Cell, Column, paint_table
-from tui.screens.parts import hidden, matches_filter, visible_names
-from tui.screens.ring_state import node_labels
-from tui.status.observed import ProcessList, process_list
+from tui.screens.panels.parts import hidden, matches_filter, visible_names
+from tui.screens.panels.ring_state import node_labels
+from tui.status.state.observed import ProcessList, process_list
 from tui.view.format import counted
 
 _COUNT_ROWS_MAX: Final = 8

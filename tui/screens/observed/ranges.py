@@ -10,7 +10,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.observed.picture import marked_range, short_list, shown_availability, side_text
 from tui.screens.observed.table import Cell, Column, paint_table
-from tui.status.observed import (
+from tui.status.state.observed import (
     format_position,
     format_range,
     percent,
@@ -18,7 +18,7 @@ from tui.status.observed import (
     range_level,
     ring_name,
 )
-from tui.status.statements import capitalized
+from tui.status.text.statements import capitalized
 from tui.view.ring_ranges import (
     owners_of,
     range_counts,

@@ -10,13 +10,13 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.events import paint_events_panel
+from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
-from tui.screens.parts import matches_filter
-from tui.screens.stages import RECENT_US
-from tui.screens.wrapping import wrap
-from tui.status.external_systems import engine_info
-from tui.status.observed import stage_progress
+from tui.screens.panels.parts import matches_filter
+from tui.screens.panels.stages import RECENT_US
+from tui.screens.panels.wrapping import wrap
+from tui.status.state.observed import stage_progress
+from tui.status.text.external_systems import engine_info
 from tui.view.format import counted, duration
 
 ROLES: Final[dict[StageState, str]] = {

@@ -10,7 +10,6 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.cluster_picture import DRAWING_MIN
 from tui.screens.observed.picture import (
     marked_range,
     paint_named_ring,
@@ -21,10 +20,11 @@ from tui.screens.observed.picture import (
 )
 from tui.screens.observed.ranges import paint_ranges_panel, range_role
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
-from tui.screens.parts import rows_around
-from tui.screens.ring_state import node_labels, ring_state, shorten
-from tui.screens.wrapping import wrap
-from tui.status.observed import (
+from tui.screens.panels.cluster_picture import DRAWING_MIN
+from tui.screens.panels.parts import rows_around
+from tui.screens.panels.ring_state import node_labels, ring_state, shorten
+from tui.screens.panels.wrapping import wrap
+from tui.status.state.observed import (
     RingAvailability,
     agreement_text,
     count_of,

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit
-from tui.screens.wrapping import wrap
+from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
 Cell = tuple[str, str]

@@ -15,7 +15,7 @@ from tests.tui.engines.couchdb.inspector import Inspector, stages
 from tests.tui.engines.couchdb.servers import RealCluster, eventually
 from tests.tui.engines.scenario import Observation
 from tui.engines.couchdb.recovery import CATCH_UP
-from tui.status.observed import place_key
+from tui.status.state.observed import place_key
 
 MAPS: Final = "/_node/_local/_dbs"
 WAIT_S: Final = 150.0

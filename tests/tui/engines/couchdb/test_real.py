@@ -13,7 +13,7 @@ from tests.tui.engines.couchdb.fake import C1, PASSWORD
 from tests.tui.engines.couchdb.inspector import inspecting
 from tests.tui.engines.couchdb.servers import MISSING, SERVER, eventually, host_of, real_cluster
 from tui.engines.couchdb.client import ALLOWED
-from tui.status.observed import place_key, range_bounds
+from tui.status.state.observed import place_key, range_bounds
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.skipif(not SERVER, reason=MISSING)]
 

@@ -7,7 +7,7 @@ import json
 from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard_map
 from tui.engines.couchdb.copies import COUNT_GRACE_US, CopyState, CopyTracker, Shard
 from tui.engines.couchdb.shard_maps import ShardMap, layout_of, parse_shard_map
-from tui.status.observed import place_key, range_bounds
+from tui.status.state.observed import place_key, range_bounds
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import below, owners_of
 

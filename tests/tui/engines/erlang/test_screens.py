@@ -9,18 +9,22 @@ from cluster.membership.members import Address, MemberState, NodeId
 from cluster.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
 from tests.tui.picture import assert_golden_body
 from tests.tui.story import START
-from tui.cli.status_text import status, status_text
+from tui.cli.text.status_text import status, status_text
+from tui.dashboard.selection import Selection, after_key
 from tui.draw.frame import Frame
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens import applications, events, home, matrix, recovery
-from tui.screens import node as node_screen
-from tui.screens.help import paint_help
-from tui.selection import Selection, after_key
+from tui.screens.events import screen as events
+from tui.screens.members import screen as matrix
+from tui.screens.node import applications
+from tui.screens.node import screen as node_screen
+from tui.screens.overview import screen as home
+from tui.screens.recovery import screen as recovery
+from tui.screens.sheets.help import paint_help
 from tui.sources.poll_facts import PollDiffer
-from tui.status.applications import tree_lines
+from tui.status.details.applications import tree_lines
 from tui.view.model import ClusterView
 
 NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))

@@ -19,8 +19,8 @@ from tests.tui.engines.wording import GoldenMessages
 from tests.tui.test_explanations import SENTENCES, labels
 from tui.engines.etcd.client import EtcdSession
 from tui.scene import Scene
-from tui.screens import ring
-from tui.screens.explanation import words_of
+from tui.screens.ring import screen as ring
+from tui.screens.sheets.explanation import words_of
 from tui.sources.polled import EngineError, open_adapter
 
 pytestmark = pytest.mark.wording

@@ -18,12 +18,12 @@ from cluster.membership.members import MemberState, NodeId
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
 from tests.tui.engines.watcher import now, watching
-from tui.cli.status_text import status
+from tui.cli.text.status_text import status
 from tui.recording.reader import Recording
 from tui.sources.polled import EngineError, ForeignSource, open_adapter, poll_once
-from tui.status.agreement import agreement
-from tui.status.coverage import common_ring, partitions_by_replica_count
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
+from tui.status.state.agreement import agreement
+from tui.status.state.coverage import common_ring, partitions_by_replica_count
 
 COMMAND = [sys.executable, str(Path(__file__).parents[4] / "masterless.py")]
 OPENSSL = shutil.which("openssl")

@@ -7,9 +7,10 @@ import re
 import pytest
 
 from tests.tui.engines.redis.scenarios import outages
-from tui.cli.status_text import PlainLog
-from tui.screens import home, ring
-from tui.status.verdict import verdict
+from tui.cli.text.status_text import PlainLog
+from tui.screens.overview import screen as home
+from tui.screens.ring import screen as ring
+from tui.status.health.verdict import verdict
 
 DOWN = "queries-refused/cluster-down"
 ALARMS = {

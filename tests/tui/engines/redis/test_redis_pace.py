@@ -15,9 +15,9 @@ from cluster.facts import Fact, TermBegan
 from tests.tui.engines.redis.large import LargeCluster
 from tests.tui.engines.redis.servers import MISSING, SERVER, Servers, polling_commands
 from tests.tui.engines.watcher import Watcher, watching
-from tui.cli.status_text import status
+from tui.cli.text.status_text import status
 from tui.sources.polled import read_cluster
-from tui.status.findings import findings
+from tui.status.health.findings import findings
 
 PRECISION_US = 500_000
 

@@ -18,7 +18,8 @@ from tests.tui.engines.redis.scenarios import access, losses, outages, writes
 from tests.tui.engines.wording import GoldenMessages
 from tui.engines.redis.connection import ErrorReply
 from tui.engines.redis.failures import classify_error
-from tui.screens import recovery, ring
+from tui.screens.recovery import screen as recovery
+from tui.screens.ring import screen as ring
 
 pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), outages, losses, writes, access)

@@ -15,18 +15,18 @@ from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.tui.sources.diagnosis import diagnoses, reasons
 from tui.cli.errors import EXIT_FAILURE, CommandError
-from tui.cli.live_text import record_cluster
-from tui.cli.status_text import status
+from tui.cli.text.live_text import record_cluster
+from tui.cli.text.status_text import status
 from tui.engines.poller import Peer
 from tui.engines.serf import client
 from tui.engines.serf.adapter import SerfAdapter
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens import node
+from tui.screens.node import screen as node
 from tui.sources import polled as foreign
 from tui.sources.polled import poll_once, read_cluster
-from tui.status.agreement import agreement
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
+from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
 
 

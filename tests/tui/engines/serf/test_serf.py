@@ -28,8 +28,8 @@ from tui.sources.polled import (
     open_adapter,
     without_secrets,
 )
-from tui.status.agreement import agreement
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
+from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
 
 SERF = shutil.which("serf")

@@ -5,12 +5,12 @@ from __future__ import annotations
 from cluster.facts import ProcessObserved
 from cluster.membership.members import Address, MemberState, NodeId
 from cluster.snapshot import EngineInfo
-from tui.cli.status_text import status
+from tui.cli.text.status_text import status
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
-from tui.status.verdict import verdict
+from tui.status.health.verdict import verdict
 from tui.view.format import StatusLine
 from tui.view.model import OBSERVER, ClusterView
 

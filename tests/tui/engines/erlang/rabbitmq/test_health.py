@@ -7,7 +7,7 @@ import pytest
 from tests.tui.engines.erlang.rabbitmq.brokers import MQ1, MQ2, MQ3
 from tests.tui.engines.erlang.rabbitmq.recorded import findings_for, load, replay, replay_node
 from tui.engines.erlang.runtime_state import Distribution
-from tui.status.finding_text import describe
+from tui.status.text.finding_text import describe
 
 EXPECTED = {
     "healthy": [],

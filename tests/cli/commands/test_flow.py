@@ -1,0 +1,112 @@
+"""Tests of the `flow` command: declaring pipelines and merging the responses of the nodes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import pytest
+
+import masterless
+from cluster.config import DEMO
+from cluster.streams.pipeline import FlowSpec, invalid_reason
+from tests.cli.scenarios import called, quiz, stage_reply
+from tui.cli.commands.flow import pipeline_request
+from tui.cli.text.flow_text import PipelineWatch, merge_flows, queued_items, stalled_pipelines
+
+
+def test_options_produce_a_valid_pipeline() -> None:
+    spec = quiz("--way", "shed", "--rate", "500", "--cost-ms", "2", "--limit", "100")
+    assert invalid_reason(spec, DEMO.flow) == ""
+    assert [(s.name, s.kind, s.node) for s in spec.stages] == [
+        ("source", "producer", "n1"),
+        ("work1", "relay", "n2"),
+        ("sink", "consumer", "n3"),
+    ]
+    assert (spec.stages[0].rate_per_s, spec.stages[1].cost_us) == (500, 2_000)
+    assert (spec.stages[1].limit_per_s, spec.way) == (100, "shed")
+
+
+def test_last_stage_does_the_work_in_a_two_stage_pipeline() -> None:
+    args = called("start", "quiz", "--on", "n1", "n2")
+    spec = msgspec.convert(pipeline_request(args), FlowSpec)
+    assert invalid_reason(spec, DEMO.flow) == ""
+    assert spec.stages[-1].cost_us == 5_000
+
+
+@pytest.mark.parametrize(
+    "words", [("start",), ("start", "quiz"), ("stop",), ("start", "q", "--on", "n1")]
+)
+def test_usage_error_prints_one_line(
+    words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert masterless.main(["flow", "127.0.0.1:9", *words]) == 2
+    heard = capsys.readouterr()
+    assert heard.out == ""
+    assert len(heard.err.splitlines()) == 1
+
+
+def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> None:
+    spec = quiz("--max-demand", "100")
+    found = merge_flows({
+        "n1": stage_reply(spec, "n1", 0, waiting=1_234, waited_us=2_000_000),
+        "n2": stage_reply(spec, "n2", 1, queue=57, limit=100, left=200, p99_us=440_000),
+        "n3": None,
+    })  # fmt: skip
+    assert found["silent"] == ["n3"]
+    (flow,) = found["flows"]
+    assert [stage["now"] is None for stage in flow["stages"]] == [False, False, True]
+    lines = PipelineWatch().text(found, 1_000_000)
+    assert lines[0].startswith("n3 ")
+    assert "n3" in lines[1]
+    assert (flow["stalled_at"], stalled_pipelines(found)) == (["n3"], ["quiz"])
+    assert queued_items(found, "quiz") == 57
+    assert {"1,234", "2.0"} <= set(lines[2].split())
+    assert {"57", "100"} <= set(lines[3].split())
+    assert "p99 0.44 s" in lines[3]
+    assert "n3" in lines[4]
+
+
+def test_pipeline_is_stalled_by_a_missing_node_but_not_by_an_unstarted_stage() -> None:
+    spec = quiz()
+    untold: dict[str, Any] = {"node": "n3", "flows": [], "stages": []}
+    known = {"n1": stage_reply(spec, "n1", 0), "n2": stage_reply(spec, "n2", 1)}
+    found = merge_flows({**known, "n3": untold})
+    assert stalled_pipelines(found) == []
+    assert stalled_pipelines(merge_flows({**known})) == ["quiz"]
+
+
+def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
+    spec = quiz("--way", "shed", "--lasting-s", "2")
+
+    def ended(queued: int) -> dict[str, int] | None:
+        found = merge_flows({
+            "n1": stage_reply(spec, "n1", 0, entered=2_000, left=2_000),
+            "n2": stage_reply(spec, "n2", 1, queue=queued, entered=900, left=800, refused=1_100),
+            "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
+        })  # fmt: skip
+        return found["flows"][0]["ended"]
+
+    assert ended(100) is None
+    assert ended(0) == {"arrived": 2_000, "done": 800, "refused": 1_100, "lost": 0}
+
+
+def test_two_polls_give_a_rate_and_the_queue_length() -> None:
+    spec, looks = quiz("--way", "unbounded"), PipelineWatch()
+    looks.text(
+        merge_flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}),
+        1_000_000,
+    )
+    lines = looks.text(
+        merge_flows({"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}),
+        2_000_000,
+    )
+    assert {"1,600", "200,000"} <= set(lines[2].split())
+    assert "200/s" in lines[2]
+
+
+def test_a_stopped_pipeline_is_not_shown_as_running() -> None:
+    answer = stage_reply(quiz(), "n1", 0)
+    answer["flows"][0]["stopped"] = True
+    (line,) = PipelineWatch().text(merge_flows({"n1": answer}), 1)
+    assert [line] == PipelineWatch().text(merge_flows({}), 1)

@@ -1,0 +1,151 @@
+"""The `help` and `completion` commands, and the suggestions for misspelled arguments."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import masterless
+from cluster.lab.directory import write_http_addresses
+from tui.cli import manual_pages
+from tui.cli.commands.guide import as_called
+
+
+def run(capsys: pytest.CaptureFixture[str], *words: str) -> str:
+    assert masterless.main(list(words)) == 0
+    return capsys.readouterr().out
+
+
+def usage_error(capsys: pytest.CaptureFixture[str], *words: str) -> str:
+    with pytest.raises(SystemExit) as raised:
+        masterless.main(list(words))
+    assert raised.value.code == 2
+    return capsys.readouterr().err
+
+
+@pytest.fixture
+def installed_manual(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Install a manual in which each page contains its own path."""
+    names = "README concepts/rooms applications/rooms concepts/quorum reference/status inspect/etcd"
+    for name in names.split():
+        path = tmp_path / f"{name}.md"
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(f"# Title\n\nText of {name}.\n")
+    monkeypatch.setattr(manual_pages, "INSTALLED_DOCS", tmp_path)
+    monkeypatch.setattr(manual_pages, "ROOT", tmp_path)
+
+
+def test_help_lists_every_page(capsys: pytest.CaptureFixture[str]) -> None:
+    listing = run(capsys, "help")
+    assert manual_pages.page_files()
+    assert [name for name in manual_pages.page_files() if f"\n  {name} " not in listing] == []
+
+
+@pytest.mark.usefixtures("installed_manual")
+@pytest.mark.parametrize(
+    ("topic", "expected"),
+    [
+        ("concepts/rooms", "Text of concepts/rooms."),
+        ("applications/rooms", "Text of applications/rooms."),
+        ("docs/concepts/rooms.md", "Text of concepts/rooms."),
+        ("rooms", "Text of applications/rooms."),
+        ("index", "Text of README."),
+        ("Etcd", "Text of inspect/etcd."),
+        ("quorum", "sloppy quorum"),
+        ("status", "usage: masterless status"),
+        ("status", "masterless help reference/status"),
+    ],
+)
+def test_help_resolves_pages_commands_and_terms(
+    topic: str, expected: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert expected in run(capsys, "help", topic)
+
+
+@pytest.mark.wording
+def test_a_page_takes_precedence_over_the_plural_of_a_term(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    page = run(capsys, "help", "keys")
+    assert page.startswith(run(capsys, "help", "applications/keys").rstrip())
+    assert "masterless help key " in page
+
+
+@pytest.mark.parametrize("topic", [(), ("quorum",), ("terms",), ("window",)])
+def test_help_wraps_to_a_narrow_terminal(
+    topic: tuple[str, ...], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "40")
+    assert [line for line in run(capsys, "help", *topic).splitlines() if len(line) > 40] == []
+
+
+@pytest.mark.usefixtures("installed_manual")
+def test_links_become_the_command_that_shows_the_linked_page() -> None:
+    text = "[A](rooms.md#keys), [B](../applications/rooms.md), [C](#x), ![D](d.svg), `./demo.sh up`"
+    shown = "A (`m help concepts/rooms`), B (`m help applications/rooms`), C, (Image: D), `m up`"
+    assert as_called(text, "m", "concepts/quorum") == shown
+
+
+@pytest.mark.wording
+def test_misspelled_argument_gets_a_suggestion(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert "did you mean status?" in usage_error(capsys, "stauts", "7400")
+    assert "did you mean status?" in usage_error(capsys, "STATUS", "7400")
+    assert "did you mean --watch?" in usage_error(capsys, "status", "7400", "--wacth")
+    assert masterless.main(["help", "room1"]) == 2
+    assert "did you mean room" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
+def test_each_shell_parses_its_completion_script(
+    shell: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    script = tmp_path / "completion"
+    script.write_text(run(capsys, "completion", shell))
+    assert "--reduced-motion" in script.read_text() or "reduced-motion" in script.read_text()
+    if shutil.which(shell) is None:
+        pytest.skip(f"{shell} is not installed")
+    subprocess.run([shell, "-n", str(script)], check=True, timeout=60)
+
+
+def test_files_and_folders_are_completed(capsys: pytest.CaptureFixture[str]) -> None:
+    script = run(capsys, "completion", "bash")
+    assert "_shtab_masterless_up___data_COMPGEN=_shtab_compgen_dirs" in script
+    assert "_shtab_masterless_status___password_file_COMPGEN=_shtab_compgen_files" in script
+
+
+def test_bash_completes_an_address_beyond_its_colon(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Bash treats a colon as the end of a word."""
+    if shutil.which("bash") is None:
+        pytest.skip("bash is not installed")
+    program = tmp_path / "masterless"
+    program.write_text("#!/bin/sh\necho 127.0.0.1:7400 127.0.0.1:8500\n")
+    program.chmod(0o755)
+    typed = "COMP_WORDS=(masterless status 127.0.0.1 : 7) COMP_CWORD=4; "
+    ask = '$(complete -p masterless | sed "s/.*-F //; s/ .*//") masterless 7 :; '
+    script = run(capsys, "completion", "bash") + typed + ask + 'echo "${COMPREPLY[@]}"'
+    path = f"{tmp_path}:{os.environ['PATH']}"
+    ran = subprocess.run(
+        ["bash", "-c", script], capture_output=True, text=True, check=True, env={"PATH": path}
+    )
+    assert ran.stdout == "7400\n"
+
+
+def test_addresses_of_running_clusters_are_completed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    lab = tmp_path / "masterless-1-2"
+    lab.mkdir()
+    write_http_addresses(lab, ["127.0.0.1:7400", "127.0.0.1:7401"])
+    assert run(capsys, "completion", "addresses").split()[-2:] == [
+        "127.0.0.1:7400",
+        "127.0.0.1:7401",
+    ]

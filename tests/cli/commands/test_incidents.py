@@ -1,0 +1,158 @@
+"""Tests of the `incidents` command, which reports failures from the nodes' own records."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Generator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cluster.analysis.incident_stages import STAGES
+from cluster.membership.members import NodeId
+from tests.cli.scenarios import FIVE, incidents_at
+from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story
+from tui.cli.cluster_queries import NodeRecords
+from tui.cli.text.incidents_text import incidents, incidents_text
+from tui.cli.text.status_text import to_json
+
+COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
+
+
+def test_healthy_cluster_has_no_incidents() -> None:
+    said = incidents_at(QUIET)
+    assert (said.open, said.incidents) == (0, [])
+    assert len(incidents_text(said)) == 1
+
+
+def test_open_incident_reports_its_stages_and_what_it_waits_for() -> None:
+    said = incidents_at(DEAD)
+    assert said.open == 1
+    stages = {stage.name: stage for stage in said.incidents[0].stages}
+    assert list(stages) == list(STAGES)
+    assert (stages["dead"].state, stages["dead"].witness) == ("done", "n5")
+    assert stages["dead"].causes[0][0] == "n5"
+    assert (stages["hints"].state, stages["back"].state) == ("open", "pending")
+    text = "\n".join(incidents_text(said))
+    assert stages["hints"].waiting_on in text
+    assert {"60", "n4", "n1", "n3", "n5"} <= set(stages["hints"].waiting_on.split())
+
+
+def test_milestones_and_stages_are_in_chronological_order() -> None:
+    lines = incidents_text(incidents_at(DEAD))
+    shown = [line.split("+")[0].strip() for line in lines if "+" in line]
+    assert shown == [
+        "silent",
+        "· missed probe",
+        "suspected",
+        "· confirmed",
+        "· fallback write",
+        "hints",
+        "dead",
+    ]
+
+
+def test_closed_incident_reports_its_duration() -> None:
+    (incident,) = incidents_at(story()[-1].at).incidents
+    assert not incident.open
+    assert incident.took_us == incident.ended - incident.began > 0
+    assert " 126 " in incident.summary
+    assert {stage.state for stage in incident.stages} <= {"done", "overtaken", "skipped"}
+
+
+def test_newest_incident_is_listed_last() -> None:
+    facts = list(split_story())
+    began = [each.began for each in incidents(NodeRecords(facts, FIVE, [], {}), BACK).incidents]
+    assert len(began) == 2
+    assert began == sorted(began)
+
+
+def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
+    n1, n4 = NodeId("n1"), NodeId("n4")
+    facts = [f for f in paused_story() if f.node == n1]
+    report = incidents(NodeRecords(facts, [n1], [n4], {n1: 1_200}), QUIET)
+    assert (report.silent, report.forgotten) == ([n4], {n1: 1_200})
+    assert any({"n1", "1,200"} <= set(line.split()) for line in incidents_text(report))
+
+
+def test_json_has_the_documented_keys() -> None:
+    said = json.loads(to_json(incidents_at(DEAD)))
+    assert {"at", "open", "reporting", "silent", "forgotten", "incidents", "cause"} == set(said)
+    promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
+    assert promised <= set(said["incidents"][0])
+    moments = [moment["name"] for moment in said["incidents"][0]["milestones"]]
+    assert moments == ["fault", "missed probe", "confirmed", "fallback write"]
+    stage = said["incidents"][0]["stages"][0]
+    assert {"name", "state", "began", "took_us", "witness", "causes", "waiting_on"} <= set(stage)
+
+
+# --- Real nodes ------------------------------------------------------------------------------------
+
+
+def run(*words: str) -> subprocess.CompletedProcess[str]:
+    command = [*COMMAND, *words]
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+
+@pytest.fixture
+def nodes() -> Generator[list[dict[str, Any]]]:
+    """Start four nodes and wait until they agree on the membership."""
+    with subprocess.Popen(
+        [*COMMAND, "up", "4", "--json"],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,  # The command reports the killed node there.
+    ) as process:
+        assert process.stdout is not None
+        try:
+            ready = [json.loads(process.stdout.readline()) for _ in range(4)]
+            wait_for(lambda: run("status", ready[0]["window"]).returncode == 0)
+            yield ready
+        finally:
+            process.terminate()
+
+
+def wait_for(true: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 45
+    while not true():
+        assert time.monotonic() < deadline
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.xdist_group("real")
+def test_killed_node_is_an_open_incident_until_the_ring_is_rebuilt(
+    nodes: list[dict[str, Any]],
+) -> None:
+    at, victim = nodes[0]["window"], nodes[2]
+    assert run("incidents", at).returncode == 0
+    killed = time.time_ns() // 1_000
+    os.kill(victim["pid"], signal.SIGKILL)
+    wait_for(lambda: run("incidents", at).returncode == 1)
+
+    def dead_for_all() -> bool:
+        ((only,), stages) = read(at)
+        return only["subject"] == "n3" and stages["dead"]["state"] == "done"
+
+    wait_for(dead_for_all)
+    ((incident,), stages) = read(at)
+    assert abs(incident["began"] - killed) < 2_000_000
+    assert stages["silent"]["witness"] in ("n1", "n2", "n4")
+    assert stages["silent"]["causes"]
+    assert "n3" in stages["back"]["waiting_on"]
+    assert json.loads(run("incidents", at, "--json").stdout)["silent"] == ["n3"]
+    wait_for(lambda: run("incidents", at).returncode == 0)
+    ((incident,), stages) = read(at)
+    assert (stages["rebuilt"]["state"], stages["one view"]["state"]) == ("done", "done")
+
+
+def read(at: str) -> tuple[list[dict[str, Any]], dict[str, dict[str, Any]]]:
+    """Return all incidents and the stages of the first incident."""
+    found = json.loads(run("incidents", at, "--json").stdout)["incidents"]
+    return found, {stage["name"]: stage for stage in found[0]["stages"]}

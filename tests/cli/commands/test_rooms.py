@@ -1,0 +1,270 @@
+"""Tests of the reports and errors of the `rooms` and `room` commands."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.api.routes_rooms import describe_rooms
+from cluster.effects import ClusterRooms
+from cluster.membership.members import NodeId
+from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
+from cluster.snapshot import RoomRow, RoomState
+from tests.cli.scenarios import N1, N2, N10, judged, missing, place
+from tests.cli.test_invocation import run
+from tui.cli.argument_types import ROOM_NAME
+from tui.cli.commands.rooms import ROOM_ENDS
+from tui.cli.text.rooms_text import (
+    RoomReply,
+    explain_missing_rooms,
+    find_duplicate_rooms,
+    read_rooms,
+    reply_json,
+    reply_note,
+    rooms,
+    rooms_text,
+)
+from tui.cli.text.status_text import to_json
+
+
+def test_cluster_without_rooms_is_healthy() -> None:
+    said = judged()
+    assert (said.names, said.fine) == (0, True)
+    assert rooms_text(said) == [said.sentence]
+
+
+def test_many_healthy_rooms_are_summarized_per_node() -> None:
+    places = [place(f"room-{i:04}", (N1, N2)[i % 2]) for i in range(1_000)]
+    said = judged(*places)
+    assert said.names == 1_000
+    assert said.fine
+    assert [(node.node, node.rooms, node.serving) for node in said.nodes] == [
+        ("n1", 500, 500),
+        ("n2", 500, 500),
+    ]
+
+
+def test_duplicate_room_is_unhealthy() -> None:
+    said = judged(place("a"), place("b", N1), place("b", N2))
+    assert (said.fine, said.twice, said.names) == (False, ["b"], 2)
+
+
+def test_migrating_room_is_not_a_duplicate() -> None:
+    said = judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))
+    assert (said.names, said.twice) == (1, [])
+    assert said.fine
+    assert [(node.moving, node.starting) for node in said.nodes] == [(1, 0), (0, 1)]
+
+
+def test_room_that_is_being_looked_up_is_not_counted() -> None:
+    asked = (N2, RoomRow("typo", "", Token(), "starting", 0, 1, 7))
+    said = judged(place("a"), asked)
+    assert said.names == 1
+    assert [row.room for row in said.rooms] == ["a", "typo"]
+
+
+def test_transient_duplicate_is_not_reported() -> None:
+    roll = describe_rooms(ClusterRooms((place("b", N1), place("b", N2)), ()))
+    assert find_duplicate_rooms(roll) == ["b"]
+    assert rooms(roll, doubled=[]).fine
+
+
+def test_failed_rooms_are_listed() -> None:
+    one = judged(place("a"), place("b", N2, "failed"))
+    assert (one.fine, one.failed) == (False, ["b"])
+    many = judged(*(place(name, N1, "failed") for name in "abcd"))
+    assert many.failed == list("abcd")
+
+
+@pytest.mark.parametrize(
+    ("state", "error"),
+    [("failed", "given up"), ("starting", "unknown behaviour"), ("serving", "no worker")],
+)
+def test_room_with_an_error_is_unhealthy_and_its_cause_is_printed(
+    state: RoomState, error: str
+) -> None:
+    row = RoomRow("b", "shopping", Token(), state, 0, 0, 0, error=error, detail="CAUSE\x1b")
+    report = judged(place("a"), (N2, row))
+    assert not report.fine
+    assert "b: CAUSE\\x1b" in rooms_text(report)
+
+
+def test_unresponsive_node_makes_the_report_unhealthy() -> None:
+    said = judged(place("a"), silent=(N2, N10))
+    assert said.silent == ["n2", "n10"]
+    assert not said.fine
+
+
+def test_dead_node_that_might_still_run_rooms_makes_the_report_unhealthy() -> None:
+    said = missing(place("a"), place("b", N2), dead=(NodeId("n3"), NodeId("n4")))
+    assert (said.fine, said.unasked) == (False, ["n3", "n4"])
+    alone = missing(dead=(N2,))
+    assert (alone.fine, alone.unasked, alone.names) == (False, ["n2"], 0)
+
+
+def test_removed_node_is_informational() -> None:
+    said = missing(place("a"), dead=(), removed=(N2,))
+    assert (said.fine, said.removed) == (True, ["n2"])
+
+
+@pytest.mark.wording
+def test_table_has_a_row_per_node_and_per_room() -> None:
+    said = judged(place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1))
+    assert rooms_text(said) == [
+        "3 rooms on 2 nodes, each has exactly one instance.",
+        "node  rooms  serving  starting  moving  failed  queued  longest  bytes",
+        "n2    2      2        0         0       0       6       5        200",
+        "n10   1      1        0         0       0       2       2        100",
+        "",
+        "room  node  token     keep  state    queue  bytes",
+        "a     n10   3 of n10  -     serving  2      100",
+        "b     n2    3 of n2   -     serving  5      100",
+        "c     n2    3 of n2   -     serving  1      100",
+        f"registry digest {said.digest} (identical on all nodes that have the same room list)",
+    ]
+
+
+def test_node_filter_limits_the_list_but_not_the_health_check() -> None:
+    roll = describe_rooms(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
+    said = rooms(roll, node="n1")
+    assert [row.room for row in said.rooms] == ["a", "b"]
+    assert (said.twice, said.names, len(said.nodes)) == (["b"], 2, 1)
+
+
+def test_node_without_rooms_has_a_row_and_an_unknown_node_is_rejected() -> None:
+    roll = describe_rooms(ClusterRooms((place("a", N1),), (), (NodeId("n3"),), (), (N1, N2)))
+    assert [(node.node, node.rooms) for node in rooms(roll).nodes] == [("n1", 1), ("n2", 0)]
+    assert explain_missing_rooms(roll, "n2") == ""
+    assert re.findall(r"n\d+", explain_missing_rooms(roll, "n99")) == ["n99", "n1", "n2"]
+    assert re.findall(r"n\d+", explain_missing_rooms(roll, "n3")) == ["n3"]
+
+
+def test_room_that_cannot_checkpoint_is_reported_as_blocked() -> None:
+    node, row = place("a")
+    said = judged((node, replace(row, keep="checkpoint", blocked=True)), place("b"))
+    assert (said.fine, said.blocked) == (False, ["a"])
+
+
+def test_json_has_the_documented_keys() -> None:
+    said = json.loads(to_json(judged(place("a"))))
+    assert set(said) == {
+        "sentence",
+        "fine",
+        "names",
+        "twice",
+        "failed",
+        "blocked",
+        "silent",
+        "unasked",
+        "removed",
+        "nodes",
+        "rooms",
+        "digest",
+    }
+    assert set(said["nodes"][0]) >= {"node", "rooms", "serving", "queued", "longest", "bytes"}
+    assert set(said["rooms"][0]) >= {"room", "node", "token", "state", "queue", "bytes"}
+
+
+@pytest.mark.parametrize("body", [b"", b"{}", b"[]", b'{"rooms": [1]}', b"\xff"])
+def test_invalid_room_list_is_parsed_as_none(body: bytes) -> None:
+    assert read_rooms(body) is None
+
+
+TOKEN = '{"number":3,"node":"n2","epoch":1}'
+
+
+@pytest.mark.wording
+def test_note_names_the_responding_node_and_its_token() -> None:
+    call = RoomReply("r", "call", 200, "n2", TOKEN, b'{"players":3}')
+    assert reply_note(call) == "r on n2 replied (token 3 of n2)"
+    made = replace(call, act="open", status=201)
+    assert reply_note(made) == "r on n2 is open (token 3 of n2)"
+    assert "already" in reply_note(replace(call, act="open"))
+    again = replace(call, act="open", body=b'{"made":false,"revived":true}')
+    assert (
+        reply_note(again) == "r on n2 was restarted after it had crashed too often (token 3 of n2)"
+    )
+    assert "deleted" in reply_note(replace(call, act="close"))
+    assert "no result" in reply_note(replace(call, act="cast", status=202))
+
+
+@pytest.mark.parametrize(
+    ("body", "reply"), [(b'{"players":3}', {"players": 3}), (b"\xff", "\\xff")]
+)
+def test_reply_is_formatted_as_json(body: bytes, reply: object) -> None:
+    said = json.loads(reply_json(RoomReply("r", "call", 200, "n2", TOKEN, body)))
+    token = {"number": 3, "node": "n2", "epoch": 1}
+    assert said == {
+        "room": "r",
+        "act": "call",
+        "status": 200,
+        "node": "n2",
+        "token": token,
+        "reply": reply,
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("words", "code", "sentence"),
+    [
+        (["room", "1", "r", "shout"], 2, "invalid choice: 'shout'"),
+        (["room", "1", "r", "cast"], 2, "a JSON message is required"),
+        (["room", "1", "r", "close", "{}"], 2, "does not accept a message"),
+        (["room", "1", "r", "call", "{}", "--keep", "heir"], 2, "only with the open action"),
+        (["room", "1", "r", "open", "{}", "--keep", "disk"], 2, "invalid choice: 'disk'"),
+        (["room", "1"], 2, "NAME"),
+        (["room", "1", ".."], 2, "invalid room name '..'"),
+        (["room", "1", "a/b"], 2, "invalid room name"),
+        (["room", "1", "r" * 65], 2, "invalid room name"),
+        (["room", "1", "r\n"], 2, "invalid room name"),
+        (["room", "1", "r"], 3, "cannot connect to 127.0.0.1:1"),
+        (["rooms", "1"], 3, "cannot connect to 127.0.0.1:1"),
+        (["rooms"], 2, "ADDRESS"),
+    ],
+)
+@pytest.mark.wording
+def test_usage_error_prints_one_line(words: list[str], code: int, sentence: str) -> None:
+    ran = run(*words)
+    assert ran.returncode == code
+    assert sentence in ran.stderr
+    assert ran.stderr.count("\n") == 1
+    assert ran.stdout == ""
+
+
+def test_command_and_protocol_accept_the_same_room_names() -> None:
+    assert ROOM_NAME == ROOM_NAME_PATTERN
+
+
+@pytest.mark.wording
+def test_help_examples_are_valid_quiz_messages() -> None:
+    from cluster.rooms.behaviour import CallbackContext, UnknownMessageError
+    from cluster.rooms.quiz import CrashAskedError, QuizBehaviour
+
+    quiz = QuizBehaviour()
+    at = CallbackContext(0, "friday", "1.n1.a")
+    state = quiz.init(b"{}", at).state
+    spoken = 0
+    for example in ROOM_ENDS.partition("\n\n")[0].split("%(prog)s 7500 friday")[1:]:
+        act, quoted, rest = example.strip().partition("'")
+        if not quoted:
+            continue
+        message = rest.partition("'")[0].encode()
+        spoken += 1
+        try:
+            match act.split()[0]:
+                case "open":
+                    quiz.init(message, at)
+                case "cast":
+                    state = quiz.handle_cast(state, message, at).state
+                case _:
+                    state = quiz.handle_call(state, message, at).state
+        except CrashAskedError:
+            assert b"crash" in message
+        except UnknownMessageError as error:
+            raise AssertionError(message) from error
+    assert spoken == 6
+    assert state.score("ada") == 10

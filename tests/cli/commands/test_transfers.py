@@ -1,0 +1,146 @@
+"""Tests of `transfers`, `plan` and `forget` with simulated nodes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from cluster.inputs import DrainCommand, ForgetCommand, TransferCommand
+from cluster.membership.members import MemberState, NodeId
+from cluster.store.ring import PlanError
+from tests.cli.scenarios import view_of
+from tests.store.test_transfers import loaded, running, slow
+from tests.world import World
+from tui.cli.text.partitions_text import (
+    forget_preview,
+    forget_preview_text,
+    plan_document,
+    plan_for,
+    plan_text,
+    transfers,
+    transfers_text,
+)
+from tui.cli.text.status_text import status
+from tui.fold.fold import fold
+
+N4, N5 = NodeId("n4"), NodeId("n5")
+
+
+def test_transfers_report_source_bytes_rate_and_state() -> None:
+    world = loaded(slow())
+    world.start("n4", ("n1",))
+    world.until(lambda: any(r.keys > 20 for r in running(world, "n4")), 10)
+    cancelled = running(world, "n4")[-1].partition
+    world.call("n4", TransferCommand(cancelled, "cancel"))
+    world.run(0.3)
+    found = transfers(view_of(world), world.now)
+    n4 = next(each for each in found if each["node"] == "n4")
+    rows = {row["partition"]: row for row in n4["transfers"]}
+    assert sorted(rows) == n4["partitions"]
+    assert rows[cancelled]["state"] == "cancelled"
+    moving = [row for row in rows.values() if row["state"] == "running"]
+    assert moving
+    assert any(row["bytes_per_s"] and row["eta_s"] is not None for row in moving)
+    text = "\n".join(transfers_text(found))
+    assert f" {cancelled}: " in text
+    assert moving[0]["source"] in text
+    assert len(transfers_text([])) == 1
+
+
+@pytest.mark.wording
+def test_cancelled_transfer_is_not_reported_as_running() -> None:
+    """A cancelled transfer doesn't resume automatically, so the message names the next step."""
+    world = loaded(slow())
+    world.start("n4", ("n1",))
+    world.until(lambda: any(r.keys > 20 for r in running(world, "n4")), 10)
+    cancelled = running(world, "n4")[-1].partition
+    world.call("n4", TransferCommand(cancelled, "cancel"))
+    world.run(0.3)
+    said = "1 transfer to n4 was cancelled"
+    both = status(view_of(world), world.now).verdict
+    assert "n4 is still receiving 3 partitions; " + said in both
+    world.until(
+        lambda: world.node("n4").transfers.waiting() == (cancelled,), 120, "all others to be filled"
+    )
+    view = view_of(world)
+    alone = status(view, world.now).verdict
+    assert said in alone
+    assert "receiving" not in alone
+    world.call("n4", TransferCommand(cancelled, "resume"))
+    assert "n4 is still receiving 1 partition" in status(view_of(world), world.now).verdict
+
+
+def test_a_drain_reports_its_progress() -> None:
+    def drain() -> dict[str, Any]:
+        rows = transfers(view_of(world), world.now)
+        return next(row["drain"] for row in rows if row["node"] == "n3")
+
+    world = loaded(slow(), nodes=4)
+    world.call("n3", DrainCommand(on=True))
+    world.run(1)
+    assert not drain()["done"]
+    assert drain()["waiting_on"]
+    world.until(lambda: getattr(world.node("n3").drain.progress(), "done", False), 60, "n3 drained")
+    assert drain()["done"]
+
+
+def test_plan_predicts_the_moves_of_a_join() -> None:
+    world = loaded(slow(0))
+    found = plan_for(view_of(world), world.now, (N4,), ())
+    before = {n.name: set(n.placement.owned()) for n in world.live()}
+    world.start("n4", ("n1",))
+    world.until(world.agreed, 10, "n4 to be filled")
+    gained = {
+        (p, node.name)
+        for node in world.live()
+        for p in set(node.placement.owned()) - before.get(node.name, set())
+    }
+    assert {(m.partition, m.to) for m in found.moves} == gained
+    held = world.node("n4").placement.owned()
+    assert found.keys == sum(world.hosts[N4].disk.keys(p) for p in held)
+    assert found.digest_after == world.node("n4").placement.ring.digest
+    text = plan_text(found)
+    assert "n4" in text[0]
+    assert any(line.startswith("n4") for line in text)
+    assert {"joins", "drains", "moves", "shares", "keys", "short_after"} <= set(
+        plan_document(found)
+    )
+
+
+def test_plan_warns_about_too_few_replicas_and_rejects_unknown_nodes() -> None:
+    world = loaded(slow(0))
+    plan = plan_for(view_of(world), world.now, (), (NodeId("n3"),))
+    assert plan_document(plan)["short_after"] == 4
+    with pytest.raises(PlanError, match=r"^n5 "):
+        plan_for(view_of(world), world.now, (), (N5,))
+
+
+def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
+    world = World(6)
+    world.until(world.agreed, 10, "a ring")
+    gone = tuple(map(NodeId, ("n4", "n5", "n6")))
+    with pytest.raises(PlanError, match=r"\bn4\b"):
+        forget_preview(view_of(world), world.now, gone)
+    for name in gone:
+        world.kill(name)
+    world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 10)
+    before = view_of(world)
+    assert not status(before, world.now).fine
+    said = forget_preview(before, world.now, gone)
+    ring = world.node("n1").placement.ring
+    assert said["without_owner"] == [p for p, o in enumerate(ring.owners) if set(o) <= set(gone)]
+    assert said["places"] == sum(len(set(owners) & set(gone)) for owners in ring.owners)
+    text = "\n".join(forget_preview_text(said))
+    assert f" {len(said['without_owner'])} " in text
+    with pytest.raises(PlanError, match="n9"):
+        forget_preview(before, world.now, (NodeId("n9"),))
+    world.call("n1", ForgetCommand(gone))
+    world.until(lambda: world.agreed() and not world.node("n3").transfers.filling, 30)
+    after = view_of(world)
+    assert list(after.nodes) == ["n1", "n2", "n3"]
+    assert status(after, world.now).fine
+    world.run(9)
+    live = fold(before, world.facts)
+    assert list(live.nodes) == ["n1", "n2", "n3"]
+    assert all(incident.ended for incident in live.incidents)

@@ -1,0 +1,107 @@
+"""Tests of `status` for a node that is alive to its peers but has an unreachable HTTP API."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from cluster.api.http_client import HANGS, REFUSES
+from cluster.facts import Fact, SnapshotTaken
+from cluster.membership.members import Address, Claim, MemberState, NodeId
+from cluster.runtime.clock import now
+from cluster.snapshot import KnownMember
+from tests.tui.story import DEAD, QUIET, table, view_at
+from tui.cli import cluster_queries
+from tui.cli.cluster_queries import fetch_cluster_view
+from tui.cli.errors import CommandError, NoAnswerError
+from tui.cli.text.status_text import status, status_text
+from tui.status.health.checks import api_failure_text
+from tui.status.health.verdict import verdict
+
+
+@pytest.mark.parametrize("why", [REFUSES, HANGS])
+def test_verdict_names_a_live_node_whose_http_api_fails(
+    why: str,
+) -> None:
+    view = view_at(QUIET)
+    n2 = NodeId("n2")
+    nodes = {**view.nodes, n2: replace(view.nodes[n2], window_fails=why)}
+    failing = replace(view, nodes=nodes)
+    told = status(failing, QUIET)
+    assert not told.fine
+    assert told.verdict.startswith("n2 ")
+    assert api_failure_text(why) in told.verdict
+    assert [(reason.word, reason.nodes) for reason in told.reasons] == [("member-away", [n2])]
+    assert len(verdict(failing, QUIET).short) <= 78
+    gone = replace(nodes[n2], process="gone")
+    assert (
+        api_failure_text(why) not in status(replace(view, nodes={**nodes, n2: gone}), QUIET).verdict
+    )
+
+
+@pytest.mark.parametrize("why", [REFUSES, HANGS])
+def test_dead_node_that_accepts_connections_is_reported_as_paused(
+    why: str,
+) -> None:
+    view, n4 = view_at(DEAD), NodeId("n4")
+    tried = replace(view.nodes[n4], window_fails=why)
+    said = status(replace(view, nodes={**view.nodes, n4: tried}), DEAD)
+    text = "\n".join(status_text(said))
+    stuck = why == HANGS
+    assert [node.name for node in said.nodes if node.stuck] == ([n4] if stuck else [])
+    assert ("-CONT" in text) == stuck
+
+
+def test_failing_http_api_is_retried_before_it_is_reported(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """n2 is slow, n3 hangs, and n1 considers both alive."""
+    monkeypatch.setattr(cluster_queries, "RETRY_DELAY_S", 0.0)
+    asked: list[tuple[str, bool]] = []
+
+    def answer(at: str, patient: bool) -> tuple[int, dict[str, str], bytes]:
+        asked.append((at, patient))
+        if at == "127.0.0.1:3" or (at == "127.0.0.1:2" and not asked.count((at, True))):
+            raise NoAnswerError("no answer", HANGS)
+        known = tuple(
+            KnownMember(Claim(NodeId(f"n{n}"), 1, 0, MemberState.ALIVE, *places(n)), now(), now())
+            for n in (1, 2, 3)
+        )
+        name, (gossip, window) = NodeId(f"n{at[-1]}"), places(int(at[-1]))
+        taken = SnapshotTaken(
+            name,
+            0,
+            "demo",
+            1,
+            gossip,
+            window,
+            1,
+            2,
+            2,
+            known,
+            table(("n1", "n2", "n3")),
+            0,
+            (),
+            (),
+            (),
+            False,
+        )
+        return 200, {}, msgspec.msgpack.encode(Fact(name, 1, 1, now(), now(), taken))
+
+    def places(n: int) -> tuple[Address, Address]:
+        return Address(f"127.0.0.1:1{n}"), Address(f"127.0.0.1:{n}")
+
+    view, at = fetch_cluster_view(
+        lambda at, *_: answer(at, patient=False), "127.0.0.1:1", CommandError,
+        lambda at, *_: answer(at, patient=True),
+    )  # fmt: skip
+    assert {name: node.window_fails for name, node in view.nodes.items()} == {
+        "n1": "", "n2": "", "n3": HANGS,
+    }  # fmt: skip
+    assert ("member-away", ["n3"]) in [(r.word, r.nodes) for r in status(view, at).reasons]
+    view, at = fetch_cluster_view(
+        lambda at, *_: answer("127.0.0.1:1" if at == "127.0.0.1:9000" else at, patient=False),
+        "127.0.0.1:9000", CommandError, lambda at, *_: answer(at, patient=True),
+    )  # fmt: skip
+    assert not view.nodes[NodeId("n3")].window_fails, "only the specified node is behind the tunnel"

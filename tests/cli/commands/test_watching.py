@@ -1,0 +1,123 @@
+"""Tests of `status --watch` and `status --wait`."""
+
+from __future__ import annotations
+
+import argparse
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from tests.tui.story import DEAD, QUIET, view_at
+from tui.cli.commands import inspection
+from tui.cli.errors import EXIT_UNREACHABLE, CommandError, NoAnswerError
+from tui.cli.http_requests import FailoverAddresses
+from tui.cli.text.status_text import status
+
+
+@pytest.fixture(autouse=True)
+def unwrapped_output(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Remove COLUMNS, which pytest's workers inherit and which makes `status` wrap its lines."""
+    monkeypatch.delenv("COLUMNS", raising=False)
+
+
+def test_watch_fails_over_when_the_specified_node_is_unreachable() -> None:
+    watched, up = FailoverAddresses("n1"), {"n1", "n2"}
+    asked: list[str] = []
+
+    def one(window: str) -> str:
+        asked.append(window)
+        if window not in up:
+            raise NoAnswerError(f"nobody at {window}")
+        return window
+
+    watched.add(["n1", "n2", "", "n3"])
+    assert watched.poll(one) == "n1"
+    up.remove("n1")
+    assert watched.poll(one) == "n2"
+    asked.clear()
+    assert watched.poll(one) == "n2"
+    assert asked == ["n2"], "a hung node is not retried on every poll"
+    up.clear()
+    silent = watched.poll(one)
+    assert isinstance(silent, CommandError)
+    assert silent.code == EXIT_UNREACHABLE
+    up.add("n1")
+    assert watched.poll(one) == "n1"
+
+
+def test_watch_continues_through_an_outage_until_ctrl_c(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    views = iter([(view_at(QUIET), QUIET), None, None, (view_at(DEAD), DEAD)])
+
+    def cluster_view(at: str) -> object:
+        found = next(views)
+        if found is None:
+            raise NoAnswerError(f"no node answers at {at}")
+        return found
+
+    turns = iter(range(2))
+
+    def wait() -> None:
+        if next(turns, None) is None:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(inspection, "cluster_view", cluster_view)
+    monkeypatch.setattr(inspection, "wait_a_second", wait)
+    monkeypatch.setattr(FailoverAddresses, "add", lambda *_: None)
+    with pytest.raises(KeyboardInterrupt):
+        inspection.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
+    said = capsys.readouterr().out
+    assert status(view_at(QUIET), QUIET).verdict in said
+    assert said.count("no node answers at n1") == 1
+
+
+def waited(capsys: pytest.CaptureFixture[str], within_s: float = 60.0) -> tuple[int, str, str]:
+    """Run `status --wait`, and return its exit status, standard output and standard error."""
+    args = argparse.Namespace(address="n1", json=False, watch=False, wait=within_s)
+    code = inspection.status(args)
+    said = capsys.readouterr()
+    return code, said.out, said.err
+
+
+def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    quiet = view_at(QUIET)
+    first, *_ = quiet.nodes
+    ring = quiet.nodes[first].ring
+    assert ring is not None
+    # A node that had left restarts. The other nodes form a healthy cluster without it.
+    small = replace(ring, members=ring.members[1:], owners=((0, 1, 2),) * ring.partitions)
+    without = {name: replace(node, ring=small) for name, node in quiet.nodes.items()}
+    copying = {**quiet.nodes, first: replace(quiet.nodes[first], filling=7)}
+    steps = [
+        None,
+        view_at(DEAD),
+        replace(quiet, nodes=without),
+        replace(quiet, nodes=copying),
+        quiet,
+        replace(quiet, nodes=copying),
+        quiet,
+        quiet,
+    ]
+    views = iter(steps)
+
+    def cluster_view(at: str) -> object:
+        found = next(views)
+        if found is None:
+            raise NoAnswerError(f"no node answers at {at}")
+        return found, found.at
+
+    monkeypatch.setattr(inspection, "cluster_view", cluster_view)
+    monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
+    code, said, meanwhile = waited(capsys)
+    assert (code, next(views, None)) == (0, None)
+    assert said.startswith(status(quiet, quiet.at).verdict)
+    reasons = [line.partition(": ")[2] for line in meanwhile.splitlines()]
+    assert reasons[0] == "no node answers at n1"
+    assert "n4" in reasons[1]
+    assert [re.findall(r"n?\d+", reason) for reason in reasons[2:]] == [[first], [first, "7"]]
+    views = iter([replace(quiet, nodes=copying)])
+    assert waited(capsys, 1e-9)[0] == 1, "the wait times out"

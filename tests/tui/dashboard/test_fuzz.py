@@ -1,0 +1,141 @@
+"""Fuzz tests that send random keys, mouse events and resizes to a replay and to a simulation."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from cluster.config import SECOND
+from cluster.sim.interactive import ManualFault, Play, Setup, WatchedWorld
+from tests.tui.headless import (
+    COLOUR,
+    see,
+    see_screen,
+)
+from tests.tui.monkey import Kept, play
+from tui.dashboard.actions import FaultInjector
+from tui.dashboard.app import DashboardOptions, FactSink, FactSource, RecordedFacts
+from tui.recording.reader import Recording
+from tui.recording.writer import Recorder
+from tui.sources.simulated import SimSource
+
+FEW, MANY = 600, 5_000
+SLICE_US = SECOND // 10
+ACTS = {
+    60: ManualFault("kill", "n4"),
+    130: ManualFault("start", "n4"),
+    170: ManualFault("isolate", "n2"),
+    200: ManualFault("isolate", "n2"),
+    230: ManualFault("pause", "n1"),
+    250: ManualFault("pause", "n1"),
+}
+"""By tenths of a second."""
+WHOLE = 280
+STARTS_WITHIN = 300
+"""Tenths of a second."""
+
+
+@pytest.fixture(scope="module")
+def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A recording of a simulated cluster: a kill, a return, a cut, a pause."""
+    path = tmp_path_factory.mktemp("fuzz") / "incident.rec"
+    watched = WatchedWorld(Setup(11, 5))
+    world = watched.world
+    facts = watched.take()
+    start = facts[0].at if facts else 0
+    with Recorder(path, "sim", start, "sim") as recorder:
+        recorder.observe(facts, start)
+        for tenth in range(WHOLE):
+            if tenth in ACTS:
+                watched.act(ACTS[tenth])
+            until = world.now + SLICE_US
+            while not watched.play(Play(until, 10 * SECOND)):
+                recorder.observe(watched.take(), world.now)
+            recorder.observe(watched.take(), world.now)
+    return path
+
+
+def seed() -> int:
+    """Return the seed, which FUZZ_SEED overrides."""
+    return int(os.environ.get("FUZZ_SEED", "1"))
+
+
+async def over_the_incident(path: Path, number: int, times: int) -> None:
+    async def nothing(_take: FactSink) -> tuple[FactSource, None]:
+        return RecordedFacts(()), None
+
+    said = f"FUZZ_SEED={number} over the incident"
+    print(said)
+    with Recording(path) as timeline:
+        app = Kept(
+            nothing,
+            DashboardOptions(title="fuzz"),
+            now=lambda _: timeline.end_us,
+            timeline=timeline,
+            environ=COLOUR,
+        )
+        async with app.run_test(size=(120, 36)) as pilot:
+            await see(pilot, lambda: bool(app.displayed_scene().view.nodes))
+            await play(pilot, Random(number), times, said)
+
+
+async def over_a_world(number: int, times: int) -> None:
+    source = SimSource(Setup(number, 5), 8.0)
+
+    async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
+        return source, source
+
+    said = f"FUZZ_SEED={number} over a world"
+    print(said)
+    app = Kept(
+        begin, DashboardOptions(title="sim"), now=lambda view: max(source.now, view.at), clockwork=source,
+        environ=COLOUR,
+    )  # fmt: skip
+    source.on_again = app.reset_history
+    try:
+        async with app.run_test(size=(120, 36)) as pilot:
+            for _ in range(STARTS_WITHIN):  # a process has to come up first
+                if app.view.nodes and not app.facts:
+                    break
+                await pilot.pause(0.1)
+            await see_screen(pilot, "home")
+            await play(pilot, Random(number), times, said)
+    finally:
+        await source.stop()
+
+
+@pytest.mark.slow
+async def test_replay_survives_hundreds_of_random_inputs(
+    incident: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    await over_the_incident(incident, seed(), FEW)
+
+
+@pytest.mark.slow
+async def test_simulation_survives_hundreds_of_random_inputs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    await over_a_world(seed(), FEW // 2)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+async def test_replay_survives_thousands_of_random_inputs(
+    incident: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    await over_the_incident(incident, 2, MANY)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+async def test_simulation_survives_thousands_of_random_inputs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    await over_a_world(4, MANY)

@@ -1,0 +1,157 @@
+"""Tests of link faults on an attached cluster: injection at both ends, undo and errors."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from typing import Any
+
+import pytest
+from aiohttp import web
+from msgspec.structs import replace
+
+from cluster.faults import ORDERS
+from cluster.lab.lab_facts import LabError
+from cluster.membership.members import Address, NodeId
+from tests.tui.story import QUIET, view_at
+from tui.dashboard.actions import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaults
+from tui.view.model import ClusterView
+
+N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
+
+
+class Ward:
+    """Three fake HTTP APIs that store faults, as nodes with --allow-faults do."""
+
+    def __init__(self) -> None:
+        self.cut: dict[str, set[str]] = {"n1": set(), "n2": set(), "n3": set()}
+        self.refusing = ""
+        self.view = ClusterView()
+
+    async def fault(self, request: web.Request) -> web.Response:
+        name = request.match_info["name"]
+        order: dict[str, Any] = await request.json()
+        if name == self.refusing:
+            return web.json_response({"error": "not now", "detail": "busy"}, status=403)
+        if order["kind"] == "cut":
+            self.cut[name] |= set(order["peers"])
+        else:
+            self.cut[name] -= set(order["peers"] or self.cut[name])
+        return web.Response(text=json.dumps({"in_force": []}))
+
+
+@asynccontextmanager
+async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[Ward]:
+    kept = Ward()
+    app = web.Application()
+    app.router.add_post("/{name}/fault", kept.fault)
+    runner = web.AppRunner(app)
+    await runner.setup()
+    try:
+        site = web.TCPSite(runner, "127.0.0.1", 0)
+        await site.start()
+        port = runner.addresses[0][1]
+        known = view_at(QUIET).nodes
+        nodes = {
+            name: replace(
+                known[name],
+                window=Address(f"127.0.0.1:{port}/{name}"),
+                faults_allowed=name in allowing,
+                connected=True,
+            )
+            for name in (N1, N2, N3)
+        }
+        kept.view = ClusterView(nodes=nodes)
+        yield kept
+    finally:
+        await runner.cleanup()
+
+
+async def test_link_is_cut_at_both_ends_and_restored_by_undo() -> None:
+    async with ward() as kept:
+        hand = LinkFaults(lambda: kept.view)
+        await hand.cut(N1, N2)
+        assert kept.cut == {"n1": {"n2"}, "n2": {"n1"}, "n3": set()}
+        await hand.undo()
+        assert kept.cut == {"n1": set(), "n2": set(), "n3": set()}
+        with pytest.raises(LabError, match=re.escape(NOTHING_TO_UNDO)):
+            await hand.undo()
+
+
+async def test_undoing_a_cut_keeps_an_earlier_overlapping_cut() -> None:
+    async with ward() as kept:
+        hand = LinkFaults(lambda: kept.view)
+        await hand.cut(N1, N2)
+        await hand.isolate(N1)
+        await hand.isolate(N1)
+        assert kept.cut == {"n1": {"n2"}, "n2": {"n1"}, "n3": set()}
+
+
+async def test_cut_needs_at_least_one_end_that_allows_faults() -> None:
+    async with ward((N3,)) as kept:
+        hand = LinkFaults(lambda: kept.view)
+        await hand.partition((N1, N2))
+        assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
+        with pytest.raises(LabError, match="n3"):
+            await hand.cut(N1, N2)
+        assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
+    async with ward(()) as kept:
+        with pytest.raises(LabError, match="--allow-faults"):
+            await LinkFaults(lambda: kept.view).heal()
+
+
+async def test_cut_is_rolled_back_if_one_end_rejects_it() -> None:
+    async with ward() as kept:
+        kept.refusing = "n2"
+        hand = LinkFaults(lambda: kept.view)
+        with pytest.raises(LabError, match=r"\bn2\b"):
+            await hand.cut(N1, N2)
+        assert kept.cut["n1"] == set()
+
+
+async def test_stop_heals_only_the_links_that_it_cut() -> None:
+    async with ward() as kept:
+        kept.cut["n3"] = {"n1"}
+        hand = LinkFaults(lambda: kept.view)
+        await hand.cut(N1, N2)
+        await hand.partition((N2,))
+        await hand.stop()
+        assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1"}}
+        assert hand.unhealed == []
+
+
+async def test_stop_reports_links_that_it_could_not_heal() -> None:
+    async with ward() as kept:
+        hand = LinkFaults(lambda: kept.view)
+        await hand.cut(N1, N2)
+        kept.refusing = "n2"
+        await hand.stop()
+        assert len(hand.unhealed) == 1
+        assert {"n1", "n2"} <= set(hand.unhealed[0].split())
+        assert kept.cut["n2"] == {"n1"}
+
+
+async def test_process_faults_are_rejected() -> None:
+    hand = LinkFaults(ClusterView)
+    for order in ORDERS.values():
+        if order in ("kill", "start", "pause", "wipe", "drain", "leave"):
+            with pytest.raises(LabError, match=re.escape(PROCESS_NOT_CONTROLLED.format(N1))):
+                await hand.inject(order, N1)
+
+
+@pytest.mark.wording
+async def test_messages_about_links_have_this_wording() -> None:
+    async with ward((N2,)) as kept:
+        hand = LinkFaults(lambda: kept.view)
+        assert await hand.cut(N1, N2) == "cut the link between n1 and n2; press u to undo"
+        assert await hand.undo() == "Undone: cut the link between n1 and n2"
+        with pytest.raises(LabError, match="Nodes that allow it: n2"):
+            await hand.cut(N1, N3)
+        await hand.cut(N1, N2)
+        kept.refusing = "n2"
+        await hand.stop()
+        assert hand.unhealed[0].startswith(
+            "cannot heal the link between n1 and n2: The request to n2 failed"
+        )

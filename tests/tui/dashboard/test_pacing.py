@@ -1,0 +1,49 @@
+"""Which changes of the view are painted promptly."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+
+from cluster.membership.members import MemberState, NodeId
+from tests.bench.screens.cluster_facts import simulate
+from tui.dashboard.pacing import only_figures_changed
+from tui.fold.fold import fold
+from tui.view.model import ClusterView
+
+Step = tuple[ClusterView, ClusterView]
+
+
+@pytest.fixture(scope="module")
+def steps() -> list[Step]:
+    """Pairs of successive views while n4 is killed and restarted."""
+    before, after = simulate(5_000)
+    views = [fold(ClusterView(), before)]
+    for start in range(0, len(after), 25):
+        views.append(fold(views[-1], after[start : start + 25]))
+    return list(pairwise(views))
+
+
+def finished_stages(view: ClusterView) -> int:
+    return sum(stage.settled for incident in view.incidents for stage in incident.stages)
+
+
+def is_seen_as(view: ClusterView, state: MemberState) -> bool:
+    return view.nodes[NodeId("n1")].beliefs[NodeId("n4")].state is state
+
+
+def test_end_of_a_stage_is_painted_promptly(steps: list[Step]) -> None:
+    ending = [step for step in steps if finished_stages(step[0]) != finished_stages(step[1])]
+    assert len(ending) >= 4
+    assert not any(only_figures_changed(*step) for step in ending)
+
+
+def test_countdown_of_a_suspicion_is_painted_promptly(steps: list[Step]) -> None:
+    view = next(v for _, v in steps if v.incidents and v.incidents[0].stage("suspected").open)
+    assert not only_figures_changed(view, view)
+
+
+def test_counters_during_an_outage_wait_for_the_routine_frame(steps: list[Step]) -> None:
+    outage = [step for step in steps if is_seen_as(step[0], MemberState.DEAD)]
+    assert sum(only_figures_changed(*step) for step in outage) > 0.8 * len(outage) > 10

@@ -1,0 +1,193 @@
+"""The frame around every screen: tabs, state chip, verdict, timeline and footer."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts import WatchSampled
+from tests.tui.picture import assert_golden_chrome, assert_known_roles
+from tests.tui.status.scenarios import SCENARIOS
+from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at
+from tui.draw.frame import Button, Frame, TimeRange, ink_at
+from tui.line_editor import TypedLine
+from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from tui.recording.rec_format import RecordedMark, TimelineStatus
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box, height_for_body
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.sheets.help import paint_help
+from tui.screens.sheets.start import paint_start
+from tui.status.health.cluster_state import cluster_state
+from tui.status.health.verdict import FIGURE, FIGURES_MAX, brief_verdict
+
+SIZES = [(80, 24), (120, 36), (200, 55)]
+
+
+def chrome(
+    size: tuple[int, int], screen: ScreenName = "home", at: int = DEAD, **fields: Any
+) -> Frame:
+    frame = Frame(*size)
+    paint_chrome(frame, Scene(view_at(at), at, own=True, **fields), screen)
+    assert_known_roles(frame)
+    return frame
+
+
+def timeline(*marks: RecordedMark, **fields: Any) -> TimelineStatus:
+    return TimelineStatus(
+        DEAD - 60 * SECOND, DEAD, True, marks=marks, **{"following": True, **fields}
+    )
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", SIZES)
+def test_chrome_matches_golden_file(size: tuple[int, int]) -> None:
+    frames = (chrome(size, at=QUIET), chrome(size), chrome(size, "rooms", frozen=True))
+    assert_golden_chrome(f"chrome-{size[0]}x{size[1]}", *frames)
+
+
+@pytest.mark.parametrize("size", [(1, 1), (3, 3), (12, 4), (40, 12), (80, 29), (80, 30), *SIZES])
+def test_the_frame_leaves_the_body_empty(size: tuple[int, int]) -> None:
+    box = body_box(*size)
+    for fields in ({}, {"notice": "x" * 300}, {"typing": TypedLine(":", offered=("a", "b"))}):
+        frame = chrome(size, filter="n3", **fields)
+        assert not any(frame.lines()[box.y : box.bottom]) or size[1] < 4
+
+
+def test_every_number_of_body_rows_has_a_height() -> None:
+    assert all(body_box(80, height_for_body(rows)).height == rows for rows in range(60))
+
+
+@pytest.mark.parametrize("width", [40, 80, 119, 120, 200])
+@pytest.mark.parametrize("height", [24, 36])
+def test_clicks_reach_every_tab_and_the_open_one_is_named(width: int, height: int) -> None:
+    reached: set[ScreenName] = set()
+    pending: list[ScreenName] = ["node"]
+    while pending:
+        screen = pending.pop()
+        frame = chrome((width, height), screen)
+        assert SCREEN_TITLES[screen] in frame.lines()[0]
+        targets = {frame.target_at(x, 0) for x in range(width)}
+        opened = {name for name in TAB_DIGITS if Button(name) in targets} - reached
+        reached |= opened
+        pending += opened
+    assert reached == set(TAB_DIGITS)
+
+
+@pytest.mark.parametrize("size", [(110, 24), *SIZES[1:]])
+def test_source_architecture_and_filter_are_shown(size: tuple[int, int]) -> None:
+    view, now = SCENARIOS["one-master"]()
+    frame = Frame(*size)
+    paint_chrome(frame, Scene(view, now, source="10.0.0.1:7001,b", filter="n3"), "home")
+    text = "\n".join(frame.lines())
+    assert all(part in text for part in ("10.0.0.1:7001 +1", "failover", "/n3", "LIVE"))
+
+
+@pytest.mark.parametrize(
+    ("scenario", "state"),
+    [
+        ("empty", "NO DATA"), ("starting", "STARTING"), ("joining", "STARTING"), ("quiet", "HEALTHY"),
+        ("dead", "DEGRADED"), ("back", "RECOVERING"), ("recovered", "HEALTHY"),
+        ("just-cut-off", "NETWORK SPLIT"), ("split", "NETWORK SPLIT"), ("two-masters", "SPLIT BRAIN"),
+        ("one-of-three-left", "UNAVAILABLE"), ("single-master-dead", "UNAVAILABLE"),
+        ("audit-failed", "DATA LOSS"), ("reports-ended", "NO DATA"),
+    ],
+)  # fmt: skip
+def test_the_state_follows_from_the_findings(scenario: str, state: str) -> None:
+    assert cluster_state(*SCENARIOS[scenario]()) == state
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+@pytest.mark.wording
+def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
+    for width in (61, 101):
+        text = brief_verdict(*SCENARIOS[scenario](), width).text
+        assert 0 < len(text) <= width, text
+        assert len(FIGURE.findall(text)) <= FIGURES_MAX, text
+
+
+@pytest.mark.wording
+def test_the_main_fact_is_bold() -> None:
+    frame = chrome((120, 36))
+    cells = zip(frame.chars[1], map(ink_at, frame.inks[1]), strict=True)
+    assert "".join(c for c, ink in cells if ink.bold and ink.bg == "warn.bg") == "n4 is dead."
+
+
+def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
+    killed = DEAD - 30 * SECOND
+    line = timeline(
+        RecordedMark(killed, "first", "fault"),
+        RecordedMark(killed + SECOND, "second", "dead"),
+        RecordedMark(DEAD, "last", "key"),
+    )
+    frame = chrome((120, 36), line=line)
+    row = frame.lines()[-2]
+    assert all(part in row for part in ("✕ first ", " last ◆"))
+    assert frame.target_at(row.index("first"), 34) == TimeRange(killed, killed)
+    noticed = chrome((120, 36), line=line, notice="A notice").lines()
+    assert noticed[-2] == row
+    assert "A notice" in noticed[-1]
+    assert noticed[-1].endswith("q quit")
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", SIZES)
+def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
+    def text(pace: str) -> str:
+        line = timeline(following=False, playing=True, pace=pace)
+        return "\n".join(chrome(size, line=line, frozen=True).lines())
+
+    assert "SLOW REPLAY ¼×" in text("¼×")
+    assert "SLOW" not in text("2×")
+
+
+@pytest.mark.parametrize("size", [(1, 1), (5, 4), (40, 12), *SIZES])
+def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) -> None:
+    scene = Scene(view_at(QUIET), QUIET, own=True)
+    assert_known_roles(paint_start(scene, *size, "a long stage " * 12, 5))
+    for screen in SCREEN_TITLES:
+        frame = Frame(*size)
+        paint_help(frame, scene, screen)
+        assert_known_roles(frame)
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 36), (200, 55)])
+@pytest.mark.parametrize("notice", ["x" * 300, "word " * 60], ids=["one-word", "many-words"])
+def test_a_very_long_notice_leaves_help_and_quit(size: tuple[int, int], notice: str) -> None:
+    assert chrome(size, notice=notice).lines()[-1].endswith("? help  q quit")
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("scenario", "fields", "label"),
+    [
+        ("one-master", {"source": "demo"}, "failover"),
+        ("one-master", {"source": "demo", "filter": "n3"}, "/n3"),
+        ("quiet", {"source": "192.168.100.200:7001"}, ":7001"),
+        ("quiet", {"source": "demo", "frozen": True}, "FROZEN"),
+    ],
+)
+def test_labels_never_displace_the_fifth_tab_at_80_columns(
+    scenario: str, fields: dict[str, Any], label: str
+) -> None:
+    frame = Frame(80, 24)
+    paint_chrome(frame, Scene(*SCENARIOS[scenario](), **fields), "home")
+    row = frame.lines()[0]
+    assert f"5 {SCREEN_TITLES['recovery']}" in row
+    assert label in row
+    assert frame.target_at(row.index("…"), 0) == Button("events")
+
+
+@pytest.mark.wording
+def test_the_verdict_leaves_the_latency_to_the_charts_of_the_metrics_tab() -> None:
+    assert "p99" in chrome((120, 36), "home", QUIET).lines()[1]
+    assert "p99" not in chrome((120, 36), "plots", QUIET).lines()[1]
+
+
+@pytest.mark.wording
+def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
+    view = view_at(SUSPECTED)
+    sampled = replace(view, sample=WatchSampled(100, tuple(view.nodes), 1, 100))
+    assert " 4 sampled peers suspect it" in brief_verdict(sampled, SUSPECTED, 101).text

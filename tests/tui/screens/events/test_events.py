@@ -1,0 +1,91 @@
+"""Tests of the events screen and the Events panel."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.story import BACK, DEAD, QUIET, SECOND, START, scene_at
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.events.screen import paint, paint_events_panel
+from tui.view.model import EVENTS_MAX, ClusterView, EventLine
+
+
+@pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
+@pytest.mark.parametrize(("moment", "at"), [("quiet", QUIET), ("dead", DEAD), ("back", BACK)])
+@pytest.mark.wording
+def test_events_screen_matches_golden_file(moment: str, at: int, width: int, height: int) -> None:
+    assert_golden_body(f"events-{moment}-{width}x{height}", paint(scene_at(at), width, height))
+
+
+@pytest.mark.parametrize("size", [(0, 0), (1, 1), (20, 4), (40, 9), (200, 60), (300, 3)])
+def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
+    assert_known_roles(paint(scene_at(BACK), *size))
+    paint(Scene(ClusterView(), START), *size)
+
+
+@pytest.mark.wording
+def test_events_involving_the_selected_node_are_marked() -> None:
+    lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
+    marked = [line for line in lines if line.startswith("│▸")]
+    assert any("that n5 also suspects n4" in line for line in marked)
+    assert any("n5 stored a hint for n4" in line for line in marked)
+    assert not any("declared n4 dead" in line for line in marked)
+
+
+def panel(scene: Scene, rows: int) -> list[str]:
+    """Return the content of the Events panel."""
+    frame = Frame(62, rows + 2)
+    paint_events_panel(frame, scene, Box(0, 0, 62, rows + 2))
+    return [line.strip("│ ") for line in frame.lines()[1:-1]]
+
+
+@pytest.mark.wording
+def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault() -> None:
+    killed, suspected, dead = panel(scene_at(DEAD, own=True), 3)
+    assert killed == "+0.00 s  ✕ You killed n4"
+    assert suspected.startswith("+0.31 s  ◐ n1, n2")
+    assert suspected.endswith("suspect n4")
+    assert dead.endswith("✕ All four declared n4 dead")
+    assert panel(scene_at(DEAD, own=False), 3)[0].endswith("n4 was killed")
+
+
+def test_the_panel_shows_clock_times_outside_an_incident() -> None:
+    assert all(re.match(r"\d\d:\d\d:\d\d  ", line) for line in panel(scene_at(QUIET), 1))
+
+
+@pytest.mark.wording
+def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
+    assert not any("hint" in line for line in panel(scene_at(DEAD), 20))
+    assert any("hint" in line for line in panel(scene_at(DEAD, filter="hint"), 20))
+
+
+def busy(lines: int) -> Scene:
+    """Return a scene with `lines` events, five per second, that end at the current time."""
+    now = START + 3_600 * SECOND
+    said = tuple(
+        EventLine(now - i * 200_000, NodeId("n1"), f"read repaired quiz/{i}", "plain")
+        for i in reversed(range(lines))
+    )
+    return replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=said), now=now)
+
+
+@pytest.mark.parametrize("width", [80, 120])
+@pytest.mark.wording
+def test_full_log_shows_the_period_that_it_covers(width: int) -> None:
+    full = busy(EVENTS_MAX)
+    assert "the last 39.8 s" in text(full, width)
+    assert "the last 39" not in text(busy(EVENTS_MAX - 1), width), "before, it has everything"
+    hidden = text(replace(full, filter="room-9"), width)
+    assert f"{EVENTS_MAX} of {EVENTS_MAX} hidden" in hidden
+    assert "the last 39.8 s" in hidden
+
+
+def text(scene: Scene, width: int) -> str:
+    return "\n".join(paint(scene, width, 24).lines())

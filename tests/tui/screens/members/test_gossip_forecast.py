@@ -1,0 +1,122 @@
+"""Tests of the predicted and the observed gossip dissemination times."""
+
+from __future__ import annotations
+
+from heapq import heappop, heappush
+from random import Random
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from cluster.config import DEMO
+from cluster.membership.members import NodeId
+from tests.tui.story import DEAD, KILLED, MS, SECOND, SUSPECTED, scene_at
+from tui.scene import Scene
+from tui.screens.members.gossip_tree import spread_comparison
+from tui.screens.members.screen import paint
+from tui.status.details.metrics import NODES_MAX, gossip_forecast
+from tui.view.model import ClusterView
+
+GOSSIP = DEMO.membership
+
+
+def said(scene: Scene, width: int = 120, height: int = 36) -> str:
+    return "\n".join(paint(scene, width, height).lines())
+
+
+def played(nodes: int, rng: Random) -> list[int]:
+    """Simulate one rumour, which every informed node sends to `fanout` nodes per period."""
+    knows = {0: 0}
+    turns = [(rng.randrange(GOSSIP.gossip_period_us), 0)]
+    while len(knows) < nodes:
+        at, teller = heappop(turns)
+        others = [n for n in range(nodes) if n != teller]
+        for told in rng.sample(others, GOSSIP.gossip_fanout):
+            if told not in knows:
+                knows[told] = at
+                heappush(turns, (at + rng.randrange(GOSSIP.gossip_period_us), told))
+        heappush(turns, (at + GOSSIP.gossip_period_us, teller))
+    return sorted(knows.values())
+
+
+@pytest.mark.parametrize(("nodes", "within"), [(4, 0.1), (20, 0.15), (60, 0.1)])
+def test_forecast_matches_simulated_gossip(nodes: int, within: float) -> None:
+    seed = 3
+    print(f"seed {seed}")
+    rng = Random(seed)
+    runs = [played(nodes, rng) for _ in range(200)]
+    spread = gossip_forecast(nodes, nodes - 1, GOSSIP)
+    assert spread is not None
+    for us, k in ((spread.half_us, (nodes + 1) // 2 - 1), (spread.all_us, nodes - 1)):
+        mean = sum(run[k] for run in runs) / len(runs)
+        assert abs(us - mean) <= within * mean
+
+
+@given(st.integers(2, 300), st.integers(0, 2))
+def test_forecast_time_grows_with_the_number_of_nodes(nodes: int, extra: int) -> None:
+    spread = gossip_forecast(nodes, nodes - 1 + extra, GOSSIP)
+    more = gossip_forecast(nodes + 1, nodes + extra, GOSSIP)
+    assert spread is not None
+    assert more is not None
+    assert len(spread.times_us) == nodes
+    assert list(spread.times_us) == sorted(spread.times_us)
+    assert spread.all_us <= more.all_us
+
+
+def test_larger_fanout_and_shorter_period_reduce_the_forecast_time() -> None:
+    slow = gossip_forecast(40, 39, GOSSIP)
+    wide = gossip_forecast(40, 39, replace(GOSSIP, gossip_fanout=GOSSIP.gossip_fanout * 2))
+    quick = gossip_forecast(40, 39, replace(GOSSIP, gossip_period_us=GOSSIP.gossip_period_us // 2))
+    assert slow is not None
+    assert wide is not None
+    assert quick is not None
+    assert wide.all_us < slow.all_us
+    assert quick.all_us == pytest.approx(slow.all_us / 2, abs=1)
+
+
+def test_no_forecast_for_a_single_node_or_too_many_nodes() -> None:
+    assert gossip_forecast(1, 0, GOSSIP) is None
+    assert gossip_forecast(NODES_MAX + 1, NODES_MAX, GOSSIP) is None
+
+
+@pytest.mark.wording
+def test_observed_times_are_shown_beside_predicted_times() -> None:
+    scene = scene_at(SUSPECTED)
+    found = spread_comparison(scene)
+    assert found is not None
+    assert found.observed_us == (0, 62 * MS, 84 * MS)
+    assert found.half_us == 62 * MS
+    assert not found.all_know
+    shown = said(scene)
+    assert "reached 3 of 4" in shown
+    assert "44 ms  122 ms" in shown
+    assert "fan-out 3 every 100 ms" in shown
+    assert "reached 4 in 122 ms" in said(scene_at(DEAD))
+
+
+@pytest.mark.wording
+def test_narrow_screen_shows_a_one_line_summary() -> None:
+    line = "reached 4 in 122 ms  predicted 50 ms"
+    assert line in said(scene_at(DEAD), 80, 24)
+    assert "reached 3 of 4  predicted 122 ms" in said(scene_at(SUSPECTED), 80, 24)
+
+
+def test_observed_curve_ends_at_the_current_time() -> None:
+    early, late = scene_at(KILLED + 375 * MS), scene_at(SUSPECTED)
+    (row,) = [line for line in said(early).splitlines() if " observed  " in line]
+    (longer,) = [line for line in said(late).splitlines() if " observed  " in line]
+    assert sum(row.count(c) for c in "▁▂▃▄▅▆▇█") < sum(longer.count(c) for c in "▁▂▃▄▅▆▇█")
+
+
+@pytest.mark.wording
+def test_without_a_profile_or_news_nothing_is_predicted() -> None:
+    scene = scene_at(DEAD)
+    nodes = {name: replace(node, profile="") for name, node in scene.view.nodes.items()}
+    unknown = replace(scene, view=replace(scene.view, nodes=nodes))
+    assert spread_comparison(unknown) is None
+    assert "predicted" not in said(unknown)
+    assert "reached 4 in 122 ms" in said(unknown)
+    alone = {NodeId("n1"): scene.view.nodes[NodeId("n1")]}
+    assert spread_comparison(Scene(ClusterView(nodes=alone), DEAD + SECOND)) is None

@@ -1,0 +1,173 @@
+"""The Members tab: the matrix, its figures, the gossip tree and the disagreements."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.story import (
+    BACK,
+    DEAD,
+    KILLED,
+    MS,
+    QUIET,
+    SECOND,
+    START,
+    SUSPECTED,
+    Teller,
+    opening,
+    scene_at,
+    split_story,
+)
+from tui.draw.frame import Frame, Jump, ink_at
+from tui.fold.fold import fold
+from tui.glyphs import ascii_only
+from tui.scene import Scene
+from tui.screens.members.gossip_tree import latest_news
+from tui.screens.members.screen import paint
+from tui.view.format import short_names
+from tui.view.model import ClusterView
+
+SIZES = [(120, 36), (80, 24)]
+MOMENTS = {"quiet": QUIET, "suspected": SUSPECTED, "dead": DEAD}
+
+
+def text(frame: Frame) -> str:
+    return "\n".join(frame.lines())
+
+
+@pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.wording
+def test_matrix_matches_golden_file(moment: str, width: int, height: int) -> None:
+    assert_golden_body(
+        f"matrix-{moment}-{width}x{height}", paint(scene_at(MOMENTS[moment]), width, height)
+    )
+
+
+@pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
+@pytest.mark.parametrize("height", [8, 12, 24, 36, 60])
+def test_matrix_paints_at_any_size(width: int, height: int) -> None:
+    assert_known_roles(paint(scene_at(SUSPECTED), width, height))
+
+
+@pytest.mark.parametrize("size", [(1, 1), (20, 4), (300, 2), (0, 0)])
+def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
+    paint(scene_at(DEAD), *size)
+    paint(Scene(ClusterView(), START), *size)
+
+
+def crowd(count: int) -> Scene:
+    teller = Teller(count)
+    opening(teller, START + 3 * SECOND)
+    return Scene(fold(ClusterView(), teller.sorted()), START + 3 * SECOND)
+
+
+@pytest.mark.parametrize("count", [1, 2, 12, 40])
+def test_matrix_paints_any_number_of_nodes(count: int) -> None:
+    scene = crowd(count)
+    for width, height in (*SIZES, (200, 60)):
+        assert "n1" in text(paint(scene, width, height))
+
+
+def test_the_news_is_the_latest_change() -> None:
+    news = latest_news(scene_at(BACK))
+    assert news is not None
+    assert (news.subject, next(iter(news.holders.values())).state.word) == ("n4", "alive")
+
+
+def test_join_is_labelled_with_the_joining_nodes() -> None:
+    shown = text(paint(scene_at(QUIET), 120, 36))
+    assert "n3 n4 n5 join" in shown
+    assert replace(scene_at(QUIET), selected=None).selected is None
+
+
+def test_long_names_are_shortened_to_their_distinct_part() -> None:
+    hosted = ["n1@127.0.0.1", "n2@127.0.0.1"]
+    assert short_names(hosted, 4) == dict(zip(hosted, ("n1", "n2"), strict=True))
+    replicas = ["app@10.0.0.1", "app@10.0.0.2"]
+    assert short_names(replicas, 8) == dict(zip(replicas, ("10.0.0.1", "10.0.0.2"), strict=True))
+    ports = ["127.0.0.1:7001", "127.0.0.1:7002"]
+    assert short_names(ports, 4) == dict(zip(ports, ("7001", "7002"), strict=True))
+    assert short_names(["n1", "n2"], 4) == {"n1": "n1", "n2": "n2"}
+    assert short_names(["alpha-1@h", "alpha-2@h"], 3) == {"alpha-1@h": "a…1", "alpha-2@h": "a…2"}
+    assert short_names(["alpha-1x", "aorta-1x"], 2) == {}
+
+
+def matrix_rows(scene: Scene) -> dict[str, str]:
+    """Return the rows of the matrix panel at 120x36 by their label."""
+    frame = paint(scene, 120, 36)
+    rows = (re.match(r"│[ ▸]+(n\d|seen alive) (.*?)│", line) for line in frame.lines())
+    return {row[1]: row[2] for row in reversed([*filter(None, rows)])}
+
+
+def test_tile_that_differs_is_marked_and_its_row_agrees_with_no_other() -> None:
+    rows = matrix_rows(scene_at(SUSPECTED))
+    assert [name for name, row in rows.items() if "▐" in row] == ["n3"]
+    assert [rows[name].split()[-3] for name in ("n1", "n2", "n3", "n5")] == ["2", "2", "0", "2"]
+
+
+def test_node_without_reports_has_no_view() -> None:
+    row = matrix_rows(scene_at(SUSPECTED))["n4"]
+    assert (row.count("○"), row.count("●")) == (4, 0)
+
+
+@pytest.mark.wording
+def test_figures_in_a_split_count_the_tiles() -> None:
+    rows = matrix_rows(scene_at(KILLED + 5 * SECOND, split_story))
+    totals = re.findall(r"(\d) of 4", rows.pop("seen alive"))
+    assert sorted(totals) == ["1", "1", "2", "2", "2"]
+    assert sum(row.count("✕") for row in rows.values()) == 12
+    for row in rows.values():
+        assert row.strip().endswith(f"{row.count('●')} of 4")
+        assert "▐" not in row
+
+
+@pytest.mark.parametrize(
+    ("moment", "fills"), [(QUIET, set()), (SUSPECTED, {"warn"}), (DEAD, {"bad"})]
+)
+def test_tiles_are_filled_by_state(moment: int, fills: set[str]) -> None:
+    frame = paint(scene_at(moment), 120, 36)
+    used = {ink_at(index).bg for row in frame.inks[3:24] for index in row[:70]}
+    assert used & {"node.bg", "warn", "bad"} == {"node.bg", *fills}
+
+
+def test_gossip_tree_indents_each_node_under_its_source() -> None:
+    frame = paint(scene_at(DEAD), 120, 36)
+    columns = {
+        hit.target.node: hit.x
+        for hit in frame.jumps()
+        if isinstance(hit.target, Jump) and hit.y > 2 and hit.target.screen == "node"
+    }
+    assert columns[NodeId("n2")] < columns[NodeId("n3")] < columns[NodeId("n5")]
+
+
+def test_selected_row_is_marked_and_rows_are_clickable() -> None:
+    frame = paint(scene_at(QUIET, selected=NodeId("n2")), 80, 24)
+    (y,) = [y for y, line in enumerate(frame.lines()) if "▸n2" in line]
+    assert frame.target_at(10, y) == "n2"
+
+
+def test_every_symbol_has_an_ascii_form() -> None:
+    frame = paint(scene_at(KILLED + 420 * MS, glyphs="ascii"), 120, 36)
+    assert not {c for row in frame.chars for c in row if c != "?" and ascii_only(c) == "?"}
+
+
+@pytest.mark.wording
+def test_nodes_share_cells_only_if_tiles_do_not_fit() -> None:
+    assert "1 node per column, 2 views per row" in text(paint(crowd(30), 80, 24))
+    assert "per column" not in text(paint(crowd(13), 80, 24))
+
+
+@pytest.mark.wording
+def test_a_disagreement_in_a_split_is_named_after_the_split() -> None:
+    scene = scene_at(KILLED + 5 * SECOND, split_story)
+    accused = tuple(scene.view.nodes)[:4]
+    period = replace(scene.view.disagreements[-1], text="n1 n2 n3 n4 are cut off", cut_off=accused)
+    shown = text(paint(replace(scene, view=replace(scene.view, disagreements=(period,))), 120, 36))
+    assert re.search(r"\d\d:\d\d network split ", shown)
+    assert "are cut off" not in shown

@@ -1,0 +1,310 @@
+"""The sequence diagram, on the Messages tab and in the Overview's panel."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from cluster.config import DEMO, ArchitectureName
+from cluster.facts import (
+    MemberChanged,
+    MessageReceived,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+)
+from cluster.membership.members import MemberState, NodeId
+from cluster.messages import GetRequest, PutRequest
+from tests.tui.picture import assert_golden, assert_golden_body, assert_known_roles
+from tests.tui.story import DEAD, KILLED, SECOND, START, paused_story, scene_at, split_story
+from tests.tui.traced import KEY, death, looked, missed, operations, put, text, told
+from tests.world import World
+from tui.draw.frame import Frame, ink_at
+from tui.draw.panel import Box
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.messages.screen import paint
+from tui.screens.messages.sequence_diagram import _paint_roles, choose_lanes
+from tui.screens.messages.sequence_panel import paint_messages_panel
+from tui.screens.panels.followed import followed_key, shown_arrows
+from tui.status.health.verdict import brief_verdict
+from tui.status.state.agreement import live_observers, sides
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_of
+from tui.status.stories.story import summarize_story
+from tui.status.stories.story_playback import NO_STORIES, ROW_US, KeptStories, refresh_stories
+from tui.status.stories.story_selection import ROW_TARGET, StorySelection, displayed_story
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.model import ClusterView
+from tui.view.trace import Trace
+
+
+def diagram_of(scene: Scene) -> SequenceDiagram:
+    story = displayed_story(scene.view, scene.now, scene.look)
+    assert story is not None
+    return sequence_of(story, scene.view)
+
+
+def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
+    frame = Frame(width, height)
+    paint_messages_panel(frame, scene, Box(0, 0, width, height))
+    return frame
+
+
+def playing(scene: Scene, rows: int) -> Scene:
+    """Return the scene in which `rows` rows of its held story have played."""
+    since = scene.now - (rows - 1) * ROW_US
+    kept = KeptStories(scene.now, playing=scene.look.story, playing_since=since)
+    return replace(scene, look=StorySelection(kept=kept))
+
+
+def last_write(world: World) -> Scene:
+    world.call("n1", PutRequest(KEY, b"red"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    story = operations(TraceIndex(view.trace), world.now)[0]
+    return Scene(view, world.now, look=StorySelection(story))
+
+
+@cache
+def large_cluster() -> Scene:
+    world = World(9, seed=3)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    return last_write(world)
+
+
+def test_every_traced_message_is_one_arrow_between_its_sender_and_receiver() -> None:
+    for scene in (put(0), put(1), missed()):
+        assert scene.look.story is not None
+        sent = [
+            (step.id, step.fact.node, step.fact.payload.to)
+            for step in scene.look.story.steps
+            if isinstance(step.fact.payload, MessageSent)
+        ]
+        arrows = [row for row in diagram_of(scene).rows if row.is_arrow]
+        assert (arrows[0].source, arrows[0].shape) == (CLIENT, "request")
+        between_nodes = [row for row in arrows if CLIENT not in (row.source, row.target)]
+        assert [(row.fact.id, row.source, row.target) for row in between_nodes] == sent
+
+
+def test_quorum_follows_an_acknowledgement_and_precedes_the_response() -> None:
+    rows = diagram_of(put(0)).rows
+    (quorum,) = [i for i, row in enumerate(rows) if row.shape == "decision"]
+    result = rows[quorum].fact.payload
+    assert isinstance(result, OperationFinished)
+    acknowledged = {row.source for row in rows[:quorum] if row.shape == "reply"}
+    assert set(result.replicas) - {rows[quorum].source} <= acknowledged
+    assert [row.target for row in rows[quorum:]].count(CLIENT) == 1
+
+
+def test_forwarded_write_with_an_untraced_start_has_no_client() -> None:
+    world = World(5, seed=6)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    story = put(0).look.story
+    assert story is not None
+    request = story.steps[0].fact.payload
+    assert isinstance(request, OperationStarted)
+    entry = next(name for name in put(0).view.nodes if name not in request.owners)
+    world.call(entry, PutRequest(KEY, b"red"))
+    world.run(1)
+
+    def lanes(without: NodeId | None) -> set[NodeId]:
+        facts = [
+            fact
+            for fact in world.facts
+            if fact.node != without
+            and not (isinstance(fact.payload, MessageReceived) and fact.payload.sender == without)
+        ]
+        view = fold(ClusterView(), facts)
+        rows = sequence_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
+        return {row.source for row in rows}
+
+    assert CLIENT in lanes(without=None)
+    assert CLIENT not in lanes(without=entry)
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 36), (200, 55)])
+def test_every_row_is_drawn_with_a_label_and_the_right_line(size: tuple[int, int]) -> None:
+    for scene in (put(0), missed(), death()):
+        frame, rows = paint(scene, *size), diagram_of(scene).rows
+        hits = [hit for hit in frame.hits if str(hit.target).startswith(ROW_TARGET)]
+        assert len(hits) >= min(len(rows), 12)
+        for hit in hits:
+            row = rows[int(str(hit.target).removeprefix(ROW_TARGET))]
+            cells = frame.chars[hit.y : hit.y + hit.height]
+            drawn = "\n".join("".join(line[hit.x : hit.x + hit.width]) for line in cells)
+            assert any(label in drawn for label in row.labels)
+            if row.is_arrow:
+                assert ("✕" in drawn) == row.lost
+                assert ("╌" in drawn) == (row.shape == "reply")
+
+
+def test_short_diagram_scrolls_to_the_selected_step() -> None:
+    scene = death()
+    rows = diagram_of(scene).rows
+    last = looked(scene, step=rows[-1].fact.id, row=len(rows) - 1)
+    targets = [{hit.target for hit in paint(each, 80, 15).hits} for each in (scene, last)]
+    assert [f"{ROW_TARGET}{len(rows) - 1}" in each for each in targets] == [False, True]
+
+
+def test_large_cluster_has_lifelines_only_for_the_participants() -> None:
+    scene = large_cluster()
+    assert scene.look.story is not None
+    lanes = choose_lanes(scene, diagram_of(scene), 200)
+    assert {lane.name for lane in lanes} == {CLIENT, *scene.look.story.lanes}
+    assert len(lanes) <= 5
+
+
+def test_wall_is_drawn_only_for_a_story_that_did_not_cross_the_split() -> None:
+    split = scene_at(DEAD + 2_000_000, split_story)
+    groups = sides(split.view, split.now)
+    assert len(groups) == 2
+    diagram = diagram_of(put(0))
+    request = next(row for row in diagram.rows if row.is_arrow and row.source != CLIENT)
+    for target, lost, walls in ((groups[0][1], False, 2), (groups[1][0], True, 2), (groups[1][0], False, 1)):  # fmt: skip
+        row = replace(request, source=groups[0][0], target=target, lost=lost)
+        lanes = choose_lanes(split, replace(diagram, rows=(row,)), 58)
+        assert len({lane.side for lane in lanes}) == walls
+
+
+def test_detection_shows_suspect_before_dead() -> None:
+    decisions = [row.fact.payload for row in diagram_of(death()).rows if row.shape == "decision"]
+    states = [each.claim.state for each in decisions if isinstance(each, MemberChanged)]
+    assert states == [MemberState.SUSPECT, MemberState.DEAD]
+
+
+def test_panel_lights_one_row_after_another_and_all_with_reduced_motion() -> None:
+    def lit(scene: Scene) -> int:
+        rows = panel(scene).inks[2:11]
+        dim = ("", "thread", "faint", "border")
+        return sum(any(ink_at(ink).fg not in dim for ink in row) for row in rows)
+
+    assert [lit(playing(put(0), rows)) for rows in (1, 2, 3)] == [1, 2, 3]
+    assert lit(replace(playing(put(0), 1), motion=False)) == len(diagram_of(put(0)).rows)
+
+
+def test_cluster_picture_gets_the_requests_that_have_played() -> None:
+    assert shown_arrows(playing(put(0), 1)) == ()
+    second = diagram_of(put(0)).rows[1]
+    (arrow,) = shown_arrows(playing(put(0), 2))
+    assert (arrow.source, arrow.target) == (second.source, second.target)
+    assert followed_key(playing(put(0), 2)) == KEY.decode()
+    assert followed_key(replace(put(0), followed_key="cat")) == "cat"
+
+
+def test_source_without_a_trace_shows_a_row_for_each_reporting_node() -> None:
+    scene = death()
+    frame = panel(replace(scene, view=replace(scene.view, trace=Trace())))
+    rows = [hit.target for hit in frame.hits if hit.y > 0]
+    assert rows == list(live_observers(scene.view.nodes, scene.now)) != []
+
+
+@given(st.integers(1, 210), st.integers(1, 60), st.integers(0, 3))
+def test_any_size_can_be_drawn(width: int, height: int, which: int) -> None:
+    untraced = Scene(replace(death().view, trace=Trace()), told()[1])
+    scene = (missed(), death(), untraced, Scene(ClusterView(), START))[which]
+    for frame in (paint(scene, width, height), panel(scene, width, height)):
+        assert [len(row) for row in frame.chars] == [width] * height
+        assert_known_roles(frame)
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("width", [42, 62, 106])
+def test_slow_motion_is_labelled(width: int) -> None:
+    assert "slowed" in text(panel(playing(put(0), 2), width))
+
+
+@pytest.mark.wording
+def test_sequence_diagrams_match_golden_files() -> None:
+    assert_golden_body("sequence-missed-120x36", paint(missed(), 120, 36))
+    assert_golden_body("sequence-detection-120x36", paint(death(), 120, 36))
+    assert_golden_body("sequence-put-80x24", paint(put(0), 80, 24))
+    assert_golden("sequence-panel-62x14", panel(playing(missed(), 20)))
+
+
+def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> None:
+    world = World(5, seed=3)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    world.call("n1", GetRequest(b"missing"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    story = operations(TraceIndex(view.trace), world.now)[0]
+    (decision,) = (row for row in sequence_of(story, view).rows if row.shape == "decision")
+    assert isinstance(result := decision.fact.payload, OperationFinished)
+    assert (len(result.replicas), result.primaries, decision.role) == (5, 3, "good")
+
+
+def test_verdict_bar_shows_a_story_only_in_the_state_in_which_it_happened() -> None:
+    for scene, current in ((put(0), False), (death(), True)):
+        story = displayed_story(scene.view, scene.now, scene.look)
+        assert story is not None
+        bar = paint(scene, 200, 55).lines()[1]
+        assert (summarize_story(story).text in bar) == current
+        assert (brief_verdict(scene.view, scene.now, 180).within(180) in bar) != current
+
+
+@pytest.mark.wording
+def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
+    world = World(3, seed=3)
+    world.until(world.agreed, 20, "one view")
+    world.run(2)
+    world.call("n1", GetRequest(b"missing"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    rows = sequence_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
+    replies = {row.labels[0] for row in rows if row.shape == "reply" and row.target != CLIENT}
+    assert replies == {"key absent"}
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("architecture", "notes"), [("primary", 1), ("majority", 1), ("single", 0), ("failover", 0)]
+)
+def test_a_write_through_a_master_notes_its_untraced_replicas(
+    architecture: ArchitectureName, notes: int
+) -> None:
+    chosen = replace(DEMO.architecture, kind=architecture, founders=("n1", "n2", "n3"))
+    world = World(3, seed=2, config=replace(DEMO, architecture=chosen))
+    world.run(6)
+    world.call("n1", PutRequest(KEY, b"red"))
+    world.run(0.5)
+    facts = [f for f in world.facts if not isinstance(f.payload, MessageSent | MessageReceived)]
+    view = fold(ClusterView(), sorted(facts, key=lambda fact: fact.at))
+    nodes = {name: replace(node, architecture=architecture) for name, node in view.nodes.items()}
+    story = operations(TraceIndex(view.trace), world.now)[0]
+    rows = sequence_of(story, replace(view, nodes=nodes)).rows
+    assert any(row.shape == "decision" and row.role == "good" for row in rows)
+    assert sum("not traced" in row.labels for row in rows) == notes
+
+
+@pytest.mark.wording
+def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> None:
+    assert "failure of n4" in text(paint(scene_at(DEAD), 120, 36))
+    suspected = scene_at(KILLED + SECOND, paused_story)
+    assert "suspicion of n4" in text(paint(suspected, 120, 36))
+    refuted = scene_at(KILLED + 3 * SECOND, paused_story)
+    kept = refresh_stories(NO_STORIES, refuted.view, refuted.now, "")
+    kept = replace(kept, playing=put(0).look.story)
+    frame = text(paint(replace(refuted, look=StorySelection(kept=kept)), 120, 36))
+    assert "SUSPICION OF n4" in frame
+    assert f"Sequence put {KEY.decode()}" in frame
+
+
+@pytest.mark.parametrize("width", range(70, 101, 2))
+def test_role_at_the_edge_does_not_touch_its_neighbour(width: int) -> None:
+    scene = large_cluster()
+    roles = {NodeId("n4"): "entry point", NodeId("n5"): "coordinator"}
+    diagram = replace(diagram_of(scene), roles=roles)
+    frame, area = Frame(width, 1), Box(0, 0, width, 1)
+    gap = width // 6
+    _paint_roles(
+        frame, area, diagram, {NodeId("n4"): width - 3 - gap, NodeId("n5"): width - 3}, gap
+    )
+    assert set(frame.lines()[0].split()) <= {"entry", "point", "coordinator", "coord."}
+    assert "coord" in frame.lines()[0]

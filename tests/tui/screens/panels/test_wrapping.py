@@ -1,0 +1,22 @@
+"""Wrapping and shortening of prose."""
+
+from __future__ import annotations
+
+import pytest
+
+from tui.screens.panels.wrapping import fit_sentence, wrap
+
+
+@pytest.mark.parametrize("width", range(10, 40))
+def test_a_number_stays_on_the_line_of_its_unit(width: int) -> None:
+    text = "recovered after 38.9 s, with 190 B in 20 ms."
+    lines = wrap(text, width)
+    assert " ".join(lines) == text
+    assert all(any(figure in line for line in lines) for figure in ("38.9 s", "190 B", "20 ms"))
+
+
+def test_a_long_word_is_shortened_before_the_end_of_the_sentence() -> None:
+    text = fit_sentence(f"Unknown node {'x' * 200}. Use n1.", 50)
+    assert len(text) <= 50
+    assert text.startswith("Unknown node xx")
+    assert text.endswith("xx. Use n1.")

@@ -1,0 +1,314 @@
+"""Tests of the recovery screen: stage durations, bounds, pending conditions and costs."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import DEMO
+from cluster.membership.members import NodeId
+from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.status.mastered import two_masters
+from tests.tui.story import (
+    BACK,
+    DEAD,
+    KILLED,
+    MS,
+    N4,
+    QUIET,
+    RECOVERED,
+    SECOND,
+    START,
+    SUSPECTED,
+    Teller,
+    lively,
+    paused_story,
+    removed_story,
+    scene_at,
+    split_story,
+)
+from tui.draw.frame import Frame
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.panels.forecast import claims, forecasts
+from tui.screens.panels.stages import shown_incident
+from tui.screens.recovery.chart import axis_of, bounds, whole_parts
+from tui.screens.recovery.screen import paint
+from tui.status.health.verdict import brief_verdict
+from tui.status.state.agreement import agreement
+from tui.status.text.incident_text import summary
+from tui.view.format import duration
+from tui.view.model import ClusterView
+
+SIZES = [(120, 36), (80, 24), (200, 55)]
+MOMENTS = {"none": QUIET, "suspected": SUSPECTED, "dead": DEAD, "recovered": RECOVERED}
+
+
+def text(frame: Frame) -> str:
+    return "\n".join(frame.lines())
+
+
+def row(frame: Frame, number: int) -> str:
+    (line,) = [line for line in frame.lines() if line.startswith(f"│ {number} ")]
+    return line
+
+
+@pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.wording
+def test_recovery_screen_matches_golden_file(moment: str, width: int, height: int) -> None:
+    assert_golden_body(
+        f"recovery-{moment}-{width}x{height}", paint(scene_at(MOMENTS[moment]), width, height)
+    )
+
+
+@pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
+@pytest.mark.parametrize("height", [8, 12, 24, 36, 60])
+def test_recovery_screen_paints_at_any_size(width: int, height: int) -> None:
+    for at, tell in ((DEAD, removed_story), (BACK, paused_story), (BACK, split_story)):
+        assert_known_roles(paint(scene_at(min(at, tell()[-1].at), tell), width, height))
+
+
+@pytest.mark.parametrize("at", [QUIET, KILLED + 10 * MS, DEAD, BACK])
+def test_short_screen_keeps_the_footer_and_open_stages(at: int) -> None:
+    scene = scene_at(at)
+    small, large = (paint(scene, 60, height).lines() for height in (12, 24))
+    assert small[-1] == large[-1]
+    incident = shown_incident(scene)
+    for number, stage in enumerate(incident.stages if incident is not None else (), start=1):
+        assert not stage.open or any(line.startswith(f"│ {number} ") for line in small)
+
+
+@pytest.mark.parametrize("size", [(1, 1), (20, 4), (300, 2), (0, 0)])
+def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
+    paint(scene_at(DEAD), *size)
+    paint(Scene(ClusterView(), START), *size)
+
+
+# --- stages ----------------------------------------------------------------------------------------
+
+
+@pytest.mark.wording
+def test_a_stage_has_its_time_its_bound_and_its_witness() -> None:
+    assert "0.12 s    0.4 s  seen by n5" in row(paint(scene_at(DEAD), 120, 36), 3)
+
+
+@pytest.mark.wording
+def test_stages_show_the_first_missed_probe_and_the_confirmations() -> None:
+    shown = paint(scene_at(DEAD), 120, 36)
+    assert "probe missed at 0.28 s, seen by n2" in row(shown, 1)
+    assert "confirmed by 1, seen by n2" in row(shown, 2)
+
+
+@pytest.mark.wording
+def test_open_stage_shows_what_it_waits_for() -> None:
+    line = row(paint(scene_at(DEAD), 120, 36), 4)
+    assert "▒▸" in line
+    assert "waiting for n4 to return" in line
+
+
+@pytest.mark.wording
+def test_narrow_screen_shows_the_pending_condition_below_the_chart() -> None:
+    shown = text(paint(scene_at(SUSPECTED), 80, 24))
+    assert "Suspect: waiting for n4 to respond" in shown
+
+
+@pytest.mark.wording
+def test_skipped_stage_is_labelled_not_needed() -> None:
+    assert "not needed" in row(paint(scene_at(RECOVERED), 120, 36), 5)
+
+
+@pytest.mark.wording
+def test_a_stage_over_its_bound_is_marked() -> None:
+    def slow(teller: Teller) -> None:
+        teller.kill(N4, START + 5 * SECOND)
+        teller.beat(START + 5 * SECOND, START + 8 * SECOND)
+
+    view = fold(ClusterView(), lively(slow))
+    scene = Scene(view, START + 8 * SECOND)
+    assert "late: needs a node to suspect n4" in row(paint(scene, 120, 36), 1)
+
+
+@pytest.mark.wording
+def test_summary_does_not_claim_dead_for_all_during_a_split() -> None:
+    at = split_story()[-1].at
+    first = scene_at(at, split_story).view.incidents[0]
+    assert "dead for all" not in summary(first, at)
+    assert "n1 is on the same side" in text(paint(scene_at(at, split_story), 120, 36))
+
+
+def test_bounds_follow_from_the_settings() -> None:
+    kill, pause = bounds(DEMO, 5, "kill"), bounds(DEMO, 5, "pause")
+    assert kill["silent"] == DEMO.membership.probe_period_us + 2 * DEMO.membership.probe_timeout_us
+    assert kill["suspected"] < pause["suspected"]
+    assert "hints" not in kill
+    assert bounds(None, 5, "kill") == {}
+
+
+def test_axis_covers_the_incident_and_grows_in_round_steps() -> None:
+    incident = scene_at(DEAD).view.incidents[0]
+    spans = [
+        axis_of(incident, KILLED + after * MS, 0, 40).span_us
+        for after in (100, 1_900, 4_900, 70_000)
+    ]
+    assert spans == [2 * SECOND, 2 * SECOND, 6 * SECOND, 80 * SECOND]
+    axis = axis_of(incident, KILLED + 900 * SECOND, 10, 40)
+    assert axis.span_us >= 900 * SECOND
+    assert axis.column(incident.began) == 0
+    assert axis.column(incident.began + axis.span_us * 2) == 39
+
+
+# --- which failure ---------------------------------------------------------------------------------
+
+
+def test_shown_incident_prefers_open_incidents_and_the_selected_node() -> None:
+    at = split_story()[-1].at
+    scene = scene_at(at, split_story)
+    first, second = scene.view.incidents
+    assert shown_incident(scene) == second
+    other = scene_at(at, split_story, selected=NodeId("n1"))
+    assert shown_incident(other) == first
+
+
+@pytest.mark.wording
+def test_before_any_failure_the_stages_and_bounds_are_shown() -> None:
+    shown = text(paint(scene_at(QUIET), 120, 36))
+    assert "Nothing has failed." in shown
+    assert "other nodes probe it" in shown
+    assert "0.7 s" in shown
+
+
+@pytest.mark.wording
+def test_nodes_cut_off_by_one_split_are_one_incident() -> None:
+    at = split_story()[-1].at
+    shown = text(paint(scene_at(at, split_story), 120, 50))
+    assert "incident 2 of 2" not in shown
+    assert "Other incidents" in shown
+    assert f"n1 split off: unreachable for {duration(at - KILLED)}" in shown
+
+
+def test_long_note_is_truncated_at_a_comma() -> None:
+    assert whole_parts("late: no answer at 0.57 s, seen by n3", 30) == "late: no answer at 0.57 s"
+    assert whole_parts("no answer at all", 10) == "no answer…"
+    assert whole_parts("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
+
+
+@pytest.mark.wording
+def test_stages_that_finish_out_of_order_keep_their_measured_times() -> None:
+    scene = scene_at(RECOVERED)
+    (incident,) = scene.view.incidents
+    converged = incident.stage("one view")
+    stages = tuple(
+        replace(
+            stage, ended=converged.ended + SECOND, began=converged.ended - SECOND, skipped=False
+        )
+        if stage.name == "trees clean"
+        else stage
+        for stage in incident.stages
+    )
+    view = replace(scene.view, incidents=(replace(incident, stages=stages),))
+    frame = paint(replace(scene, view=view), 120, 36)
+    assert " 2.0 s " in row(frame, 8)
+    assert row(frame, 8).rindex("▇") > row(frame, 9).rindex("▇")
+    assert "Converged finished before Anti-entropy" in text(frame)
+
+
+def test_the_cluster_picture_appears_only_on_a_large_screen() -> None:
+    assert " Ring " in text(paint(scene_at(DEAD), 200, 55)).split("Stages", 1)[1]
+    assert " Ring " not in text(paint(scene_at(DEAD), 120, 36)).split("Stages", 1)[1]
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_every_forecast_is_shown(size: tuple[int, int]) -> None:
+    for scene in (scene_at(DEAD), scene_at(split_story()[-1].at, split_story)):
+        shown, due = text(paint(scene, *size)), forecasts(scene)
+        assert due
+        assert all(any(variant in shown for variant in each.variants) for each in due)
+
+
+@pytest.mark.wording
+def test_a_split_never_counts_as_agreement() -> None:
+    splits = 0
+    for at in range(KILLED, split_story()[-1].at, 500 * MS):
+        scene = scene_at(at, split_story)
+        assert all(len(claim.brief) <= 34 for claim in claims(scene))
+        if agreement(scene.view, scene.now).parted:
+            splits += 1
+            assert [c.mark for c in claims(scene) if "membership" in c.text] == ["no"]
+    assert splits
+
+
+# --- what it cost ----------------------------------------------------------------------------------
+
+
+@pytest.mark.wording
+def test_degraded_partitions_and_hints_share_the_time_axis() -> None:
+    shown = paint(scene_at(RECOVERED), 120, 36).lines()
+    (short,) = [line for line in shown if "│     2 of 3 replicas" in line]
+    (hints,) = [line for line in shown if "│     hints" in line]
+    assert "max 41 partitions" in short
+    assert "max 126" in hints
+    assert short.index("▇") < hints.index("▇")
+
+
+@pytest.mark.wording
+def test_summary_describes_the_outcome_of_the_incident() -> None:
+    assert (
+        summary(scene_at(RECOVERED).view.incidents[0], RECOVERED)
+        == "declared dead after 1.0 s, returned after 6.1 s, 126 hints delivered, recovered after another 1.9 s"
+    )
+    paused = scene_at(KILLED + 5 * SECOND, paused_story)
+    assert summary(paused.view.incidents[0], paused.now) == "false alarm, over after 2.1 s"
+    gone = scene_at(KILLED + 14 * SECOND, removed_story)
+    assert "38 partitions re-replicated, removed from the ring after" in summary(
+        gone.view.incidents[0], gone.now
+    )
+
+
+def test_no_row_overlaps_the_timeline() -> None:
+    scene = scene_at(KILLED + 8 * SECOND, split_story)
+    for height in range(12, 44):
+        frame, foot = paint(scene, 80, height), Frame(80, height)
+        paint_chrome(foot, scene, "recovery")
+        bottom = body_box(frame.width, height).bottom
+        assert frame.lines()[bottom:] == foot.lines()[bottom:], height
+
+
+@pytest.mark.wording
+def test_the_recovery_time_excludes_the_time_that_the_node_was_down() -> None:
+    scene = scene_at(RECOVERED)
+    (incident,) = scene.view.incidents
+    returned = incident.stage("back").began
+    away, recovery = duration(returned - KILLED), duration(incident.ended - returned)
+    assert f"Recovery took {recovery}," in brief_verdict(scene.view, scene.now, 101).text
+    assert f"returned after {away}, recovered {recovery} later" in paint(scene, 120, 36).lines()[2]
+    assert duration(incident.ended - KILLED) not in summary(incident, scene.now)
+
+
+@pytest.mark.wording
+def test_a_small_terminal_keeps_the_costs() -> None:
+    for scene in (scene_at(DEAD), scene_at(KILLED + 5 * SECOND, split_story)):
+        frame = paint(scene, 80, 24)
+        for label in ("2 of 3 replicas", "writes/s"):
+            assert f"│     {label} " in text(frame)
+        assert all("▇" in row(frame, number) for number in (1, 2, 3))
+
+
+@pytest.mark.wording
+def test_a_narrow_chart_shows_the_running_stage_and_counts_the_others() -> None:
+    frame = paint(scene_at(DEAD), 40, 12)
+    assert re.search(r"Hinted handoff .*▸.* [\d.]+ s │", row(frame, 4))
+    assert "7 stages not in view" in text(frame)
+
+
+@pytest.mark.wording
+def test_a_split_with_two_masters_charts_both_sides_and_the_masters() -> None:
+    scene = scene_at(KILLED + 5 * SECOND, two_masters)
+    history = tuple(replace(each, served=(0, 0, 0, 64, 0, 0)) for each in scene.view.history)
+    shown = text(paint(replace(scene, view=replace(scene.view, history=history)), 120, 36))
+    assert re.findall(r"│     (\d) of 5 replicas", shown) == ["3", "2"]
+    assert re.search(r"│     masters +▄+▇+ +max 2", shown)

@@ -1,0 +1,214 @@
+"""The Recovery panel: the strip of stages, the countdown and the suggested keys."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import STAGES, IncidentStage
+from cluster.facts import MemberChanged
+from cluster.membership.members import MemberState, NodeId
+from tests.tui.picture import assert_known_roles
+from tests.tui.status.mastered import USURPED, two_masters
+from tests.tui.story import (
+    DEAD,
+    KILLED,
+    N4,
+    QUIET,
+    RECOVERED,
+    SECOND,
+    SUSPECTED,
+    scene_at,
+    split_story,
+)
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.panels.stages import RECENT_US, TERMS, shown_incident, stages_of
+from tui.screens.recovery.panel import paint_recovery_panel
+
+TITLES = [TERMS[name].title for name in STAGES]
+
+
+def panel(scene: Scene, width: int = 120, height: int = 5) -> list[str]:
+    frame = Frame(width, height)
+    paint_recovery_panel(frame, scene, Box(0, 0, width, height))
+    assert_known_roles(frame)
+    return frame.lines()
+
+
+def chips(scene: Scene, width: int = 120) -> list[str]:
+    return [chip.strip() for chip in re.split("[│›…]", panel(scene, width)[1]) if chip.strip()]
+
+
+@pytest.mark.wording
+def test_finished_running_and_later_stages_differ_without_colour() -> None:
+    assert chips(scene_at(DEAD))[:5] == [
+        "✓ Silent",
+        "✓ Suspect",
+        "✓ Dead",
+        "▸ Hinted handoff",
+        "Re-replicate",
+    ]
+    assert "– Re-replicate" in chips(scene_at(RECOVERED))
+
+
+@pytest.mark.parametrize("width", [40, 60, 120, 200])
+@pytest.mark.wording
+def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
+    shown = chips(scene_at(DEAD), width)
+    assert "▸ Hinted handoff" in shown
+    assert all(chip.lstrip("✓▸– ") in TITLES for chip in shown)
+    assert (len(shown) == len(TITLES)) == (width >= 120)
+    assert ("…" in panel(scene_at(DEAD), width)[1]) == (width < 120)
+
+
+@pytest.mark.parametrize(("width", "height"), [(120, 5), (80, 4)])
+@pytest.mark.wording
+def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> None:
+    for at, event in ((SUSPECTED, "n4 is declared dead"), (DEAD, "n4 leaves the ring")):
+        assert re.search(rf"[Ii]n [\d.]+ s.* {event}", panel(scene_at(at), width, height)[-2])
+
+
+@pytest.mark.wording
+def test_keys_are_offered_only_where_they_work() -> None:
+    scene = scene_at(QUIET, selected=N4, own=True, writable=True)
+    assert " k  to kill n4" in panel(scene)[3]
+    assert " w  to write" in panel(scene)[3]
+    assert " w " not in panel(replace(scene, writable=False))[3]
+    assert " k  to select a node" in panel(replace(scene, selected=None))[3]
+    for passive in (
+        replace(scene, own=False, writable=False),
+        replace(scene, exported=True),
+        replace(scene, frozen=True),
+    ):
+        assert "Press" not in panel(passive)[3]
+
+
+def test_the_strip_returns_to_rest_some_time_after_an_incident() -> None:
+    scene = scene_at(RECOVERED)
+    assert chips(scene) != TITLES
+    assert chips(replace(scene, now=scene.now + RECENT_US)) == TITLES
+
+
+@pytest.mark.parametrize(
+    ("architecture", "elects"),
+    [("single", False), ("primary", False), ("failover", True), ("majority", True)],
+)
+def test_architectures_with_a_master_have_their_own_stages(architecture: str, elects: bool) -> None:
+    scene = scene_at(QUIET)
+    nodes = {
+        name: replace(node, architecture=architecture) for name, node in scene.view.nodes.items()
+    }
+    shown = chips(replace(scene, view=replace(scene.view, nodes=nodes)))
+    assert "Hinted handoff" not in shown
+    assert ("Failover" in shown) == elects
+
+
+@pytest.mark.parametrize("width", [1, 4, 5, 9, 20, 33])
+@pytest.mark.parametrize("height", [1, 2, 3, 4, 9])
+def test_nothing_is_drawn_outside_the_box(width: int, height: int) -> None:
+    for at in (QUIET, DEAD, RECOVERED):
+        frame = Frame(width + 30, height + 3)
+        paint_recovery_panel(frame, scene_at(at), Box(0, 0, width, height))
+        assert all(len(line) <= width for line in frame.lines())
+        assert not any(frame.lines()[height:])
+
+
+def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
+    scene = scene_at(split_story()[-1].at, split_story)
+    incident = shown_incident(scene)
+    assert incident is not None
+    assert incident.stage("dead").open
+    dead = next(stage for stage in stages_of(scene, incident) if stage.name == "dead")
+    across = [scene.view.nodes[NodeId(name)] for name in ("n3", "n4", "n5")]
+    assert dead.began == incident.stage("dead").began
+    assert dead.ended == max(node.beliefs[incident.subject].since for node in across)
+    assert "✓ Dead" in chips(scene)
+    without_log = replace(scene, view=replace(scene.view, events=()))
+    assert dead in stages_of(without_log, incident)
+
+
+def test_dead_keeps_its_time_after_the_event_log_has_turned_over() -> None:
+    scene = scene_at(split_story()[-1].at, split_story)
+    measured = stages_of(scene, shown_incident(scene))[2]
+    assert measured.name == "dead"
+    assert measured.ended > measured.began
+    removals = [
+        replace(fact, at=scene.now, seq=fact.seq + 10_000, payload=replace(change, claim=claim))
+        for fact in split_story()
+        if isinstance(change := fact.payload, MemberChanged)
+        and change.claim.state is MemberState.DEAD
+        and (claim := replace(change.claim, state=MemberState.REMOVED))
+    ]
+    late = replace(scene, view=replace(fold(scene.view, removals), events=()))
+    assert stages_of(late, shown_incident(late))[2] == measured
+
+    # A recording of an earlier release has no time, but the stage stays finished.
+    unrecorded = tuple(replace(each, declarations=()) for each in late.view.incidents)
+    _, names, figures, *_ = panel(replace(late, view=replace(late.view, incidents=unrecorded)))
+    column = names.index("✓ Dead")
+    assert not re.search(r"\d", figures[column : column + len("✓ Dead")])
+
+
+def test_figures_of_neighbouring_stages_stay_apart() -> None:
+    for at in (QUIET, DEAD, RECOVERED):
+        _, names, figures, *_ = panel(scene_at(at))
+        borders = [x for x, character in enumerate(names) if character == "›"]
+        assert all(figures[x - 1 : x + 2] == "   " for x in borders), figures
+
+
+@pytest.mark.parametrize("previous", ["n1", "n4"])
+def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> None:
+    """The previous master is either cut off with n1 and n2, or it stays on the other side."""
+    scene = scene_at(KILLED + 5 * SECOND, two_masters)
+    old, new = scene.view.court.reigns
+    elected = NodeId("n3" if previous == "n1" else "n1")
+    reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
+    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, reigns=reigns)))
+    assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
+    for incident in scene.view.incidents:
+        (stage,) = (each for each in stages_of(scene, incident) if each.name == "promoted")
+        assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
+
+
+@pytest.mark.parametrize("width", [80, 100])
+@pytest.mark.wording
+def test_a_strip_of_80_columns_shows_all_stages_under_short_names(width: int) -> None:
+    names = [
+        "Silent",
+        "Suspect",
+        "Dead",
+        "Hints",
+        "Rebuild",
+        "Rejoin",
+        "Catch up",
+        "Repair",
+        "Agree",
+    ]
+    for at in (QUIET, DEAD, RECOVERED):
+        assert [chip.lstrip("✓▸– ") for chip in chips(scene_at(at), width)] == names
+    assert chips(scene_at(DEAD), width)[3].startswith("▸")
+
+
+@pytest.mark.wording
+def test_the_hints_of_a_split_name_their_node() -> None:
+    scene = scene_at(KILLED + 5 * SECOND, split_story)
+    hints = IncidentStage("hints", KILLED, count=60)
+    incidents = tuple(
+        replace(each, stages=tuple(hints if s.name == "hints" else s for s in each.stages))
+        for each in scene.view.incidents
+    )
+    assert (
+        "60 hints for n2" in panel(replace(scene, view=replace(scene.view, incidents=incidents)))[2]
+    )
+
+
+def test_a_kill_is_reported_before_any_node_has_noticed_it() -> None:
+    view = replace(scene_at(KILLED + 200_000).view, incidents=())
+    lines = panel(Scene(view, KILLED + 200_000, own=True))
+    assert "not detected yet" in lines[0]
+    assert "n4 was killed, and no node has noticed yet" in lines[3]

@@ -1,0 +1,320 @@
+"""Tests of the rooms screen: lanes for small and large numbers of rooms, and selection."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts import Fact
+from cluster.membership.members import NodeId
+from tests.tui.narrator import MS, N4, SECOND, START
+from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.rooms_story import (
+    CALM,
+    EMPTYING,
+    HEALED,
+    HOME_AGAIN,
+    KILLED,
+    MOVING,
+    TWINS,
+    drained,
+    fallen,
+    scene_at,
+    settled,
+    thousand,
+    twins,
+    view_at,
+)
+from tui.dashboard.selection import Selection, after_click, after_key
+from tui.draw.frame import ROOM, Frame, ink_at
+from tui.fold.fold import fold
+from tui.glyphs import ascii_only
+from tui.keys import resolve_action
+from tui.scene import Scene
+from tui.screens.rooms.screen import paint, room_detail
+from tui.screens.sheets.help import paint_help
+from tui.status.health.rooms import LINGER_US, lanes
+from tui.status.state.agreement import agreement
+from tui.view.model import ClusterView
+
+SIZES = [(120, 36), (80, 24)]
+Tell = Callable[[], tuple[Fact, ...]]
+MOMENTS: dict[str, tuple[int, Tell, str]] = {
+    "calm": (CALM, fallen, "room-7"),
+    "emptying": (EMPTYING, fallen, "room-6"),
+    "drained": (MOVING + 100 * MS, drained, ""),
+    "twins": (TWINS, twins, "room-17"),
+    "thousand": (EMPTYING, thousand, ""),
+}
+
+
+def text(frame: Frame) -> str:
+    return "\n".join(frame.lines())
+
+
+def scene(moment: str, **changes: object) -> Scene:
+    at, tell, room = MOMENTS[moment]
+    return replace(scene_at(at, tell, room=room, selected=None), **changes)
+
+
+def lane(frame: Frame, name: str) -> str:
+    """The rows of a node's lane, as one line."""
+    lines = frame.lines()
+    start = next(y for y, line in enumerate(lines) if line[2:].startswith(f"{name} "))
+    rows = [lines[start]]
+    for line in lines[start + 1 :]:
+        if line[1:4].strip():
+            break
+        rows.append(line)
+    return " ".join(row[1:-1] for row in rows)
+
+
+@pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.wording
+def test_lanes_match_golden_file(moment: str, width: int, height: int) -> None:
+    assert_golden_body(f"rooms-{moment}-{width}x{height}", paint(scene(moment), width, height))
+
+
+@pytest.mark.wording
+def test_marks_are_distinct_in_monochrome_ascii() -> None:
+    frame = paint(scene("emptying", colour=False, glyphs="ascii"), 80, 24)
+    assert_golden_body("rooms-emptying-ascii-80x24", frame)
+    assert ascii_only(text(frame)).count("?") == text(frame).count("?")
+    assert " ^ " in lane(frame, "n4")
+    assert " . " in lane(frame, "n4")
+
+
+@pytest.mark.parametrize("width", [1, 20, 40, 60, 80, 100, 120, 200])
+@pytest.mark.parametrize("height", [1, 8, 12, 18, 24, 36, 60])
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_rooms_screen_paints_at_any_size(moment: str, width: int, height: int) -> None:
+    assert_known_roles(paint(scene(moment), width, height))
+
+
+@pytest.mark.wording
+def test_screen_without_rooms_shows_a_message() -> None:
+    shown = text(paint(scene_at(KILLED), 80, 24))
+    assert "No node has reported a room yet." in shown
+    assert "Ring" in shown
+    assert "Events" in shown
+    paint(Scene(ClusterView(), START), 80, 24)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [1, 2, 12, 40])
+@pytest.mark.wording
+def test_any_number_of_nodes_has_lanes(count: int) -> None:
+    view = fold(ClusterView(), settled(60, count).sorted())
+    for width, height in (*SIZES, (200, 60)):
+        frame = paint(Scene(view, KILLED, selected=NodeId(f"n{count}")), width, height)
+        shown = text(frame)
+        assert f"▸n{count} " in shown
+        assert "more nodes" in shown or count <= height
+
+
+def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() -> None:
+    frame = paint(scene("calm"), 120, 36)
+    view = view_at(CALM, fallen)
+    for room in view.rooms.by_name.values():
+        assert f"● {room.name} " in lane(frame, room.places[0].node)
+    small = paint(scene("calm"), 80, 24)
+    held = view.rooms.held
+    for name in view.nodes:
+        assert lane(small, name).count("●") == held[name] + 1  # and the node's own
+        assert lane(small, name).split()[-1] == str(held[name])
+
+
+@pytest.mark.wording
+def test_aggregated_mark_shows_the_worst_state_and_the_room_count() -> None:
+    shown = text(paint(scene("thousand"), 80, 24))
+    assert "each mark is the worst of 3 rooms" in shown
+    assert "○○○" in shown
+
+
+@pytest.mark.parametrize("most", [0, 1, 7, 40, 200, 2_000, 10_000])
+@pytest.mark.parametrize("rows", [1, 2, 4])
+def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
+    from tui.status.health.rooms import RoomCell
+
+    cells = [RoomCell(n, f"room-{n}", "serving") for n in range(most)]
+    grain = room_detail({N4: cells}, 70, rows)
+    assert -(-most // grain.heap) <= 70 // grain.cell * rows
+
+
+@pytest.mark.slow
+def test_a_dead_nodes_lane_empties_into_the_others() -> None:
+    def left(at: int) -> int:
+        judged = agreement(view_at(at, fallen), at)
+        return sum(c.mark == "orphan" for c in lanes(view_at(at, fallen), at, judged)[N4])
+
+    before = view_at(CALM, fallen).rooms.held[N4]
+    counted = [left(at) for at in range(KILLED + 10 * MS, HOME_AGAIN, 50 * MS)]
+    assert counted[0] == before
+    assert counted[-1] == 0
+    assert sorted(counted, reverse=True) == counted
+    assert "○ 4" in lane(paint(scene("emptying"), 120, 36), "n4")
+
+
+def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
+    gone = view_at(EMPTYING, fallen)
+    flight = gone.rooms.flights["room-6"]
+    for at, marks in (
+        (EMPTYING, ("left", "arrived")),
+        (flight.ended + LINGER_US, ("", "serving")),
+    ):
+        drawn = lanes(gone, at, agreement(gone, at))
+        there = {n: [c.mark for c in cells if c.room == "room-6"] for n, cells in drawn.items()}
+        assert there[N4] == [m for m in marks[:1] if m]
+        assert there[flight.to] == [marks[1]]
+    frame = paint(scene("emptying", room=""), 120, 36)
+    assert "↓ room-6" in lane(frame, "n4")
+
+
+@pytest.mark.wording
+def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
+    calm, moving = paint(scene("calm"), 120, 36), paint(scene("drained"), 120, 36)
+    assert "◂" not in text(calm)
+    assert "◂" in lane(moving, "n5")
+    assert "moving: n4 to n5" in text(moving)
+    still = paint(scene("drained", motion=False), 120, 36)
+    assert text(still).count("◂") == text(moving).count("◂")
+
+
+def test_rooms_that_run_twice_are_marked_in_both_lanes() -> None:
+    view = view_at(TWINS, twins)
+    frame = paint(scene("twins", room=""), 120, 36)
+    double = [r for r in view.rooms.by_name.values() if len(r.places) == 2]
+    assert len(double) > 4
+    for room in double:
+        for place in room.places:
+            assert f"2 {room.name} " in lane(frame, place.node)
+    assert " 2 room" not in text(paint(scene_at(HEALED, twins), 120, 36))
+
+
+@pytest.mark.wording
+def test_selected_room_shows_its_node_token_and_recent_events() -> None:
+    shown = text(paint(scene("emptying"), 120, 36))
+    assert "room-6 quiz" in shown
+    assert "n5 ● running" in shown
+    assert "token 2" in shown
+    assert "partition" in shown
+    assert "took over room-6" in shown
+    assert "claimed room-6 with token 2, above n4's 1" in shown
+
+
+@pytest.mark.wording
+def test_screen_summarizes_restarts_and_handoffs() -> None:
+    shown = text(paint(scene_at(HOME_AGAIN, fallen), 120, 36))
+    assert "n4's 7 rooms restarted within 2.0 s" in shown
+    shown = text(paint(scene_at(KILLED + SECOND, drained), 120, 36))
+    assert "7 handoffs in 60 s, downtime p50 9.0 ms, max 12 ms" in shown
+
+
+@pytest.mark.wording
+def test_a_wide_terminal_lists_every_room_and_marks_duplicates() -> None:
+    frame = paint(scene("twins"), 200, 55)
+    rows = {
+        line[2:].split()[0]: line[:56] for line in frame.lines() if line[2:].startswith("room-")
+    }
+    for room in view_at(TWINS, twins).rooms.by_name.values():
+        assert ("duplicate" in rows[room.name]) == (len(room.places) == 2)
+
+
+def test_no_node_has_its_own_colour() -> None:
+    frame = paint(scene("emptying"), 200, 55)
+    assert not any(ink_at(i).fg.startswith("owner") for row in frame.inks[2:-2] for i in row)
+
+
+# --- choosing ------------------------------------------------------------------------------------
+
+
+def test_right_and_left_cycle_through_the_rooms_of_all_lanes() -> None:
+    view = view_at(CALM, fallen)
+    selection = after_key(Selection(screen="rooms", selected=NodeId("n2")), "right", view, CALM)
+    first = selection.room
+    assert view.rooms.by_name[first].places[0].node == "n2"
+    seen = [first]
+    for _ in range(39):
+        selection = after_key(selection, "right", view, CALM)
+        seen.append(selection.room)
+    assert len(set(seen)) == 40
+    assert after_key(selection, "right", view, CALM).room == first
+    assert after_key(selection, "left", view, CALM).room == seen[-2]
+    assert after_key(Selection(), "right", ClusterView(), CALM).room == ""
+
+
+def test_on_other_screens_right_and_left_choose_a_node() -> None:
+    assert resolve_action("right", "home") == "next_node"
+    assert resolve_action("left", "compare") == "previous_node"
+    assert resolve_action("right", "rooms") == "right"
+
+
+def test_click_toggles_the_selection_of_a_room() -> None:
+    view = view_at(CALM, fallen)
+    frame = paint(scene("calm"), 120, 36)
+    lines = frame.lines()
+    y = next(y for y, line in enumerate(lines) if "room-12" in line)
+    target = frame.target_at(lines[y].index("room-12"), y)
+    assert isinstance(target, str)
+    assert target == ROOM + "room-12"
+    selection = after_click(Selection(screen="rooms"), target, view)
+    assert selection.room == "room-12"
+    assert after_click(selection, target, view).room == ""
+    assert frame.target_at(3, y) in view.nodes
+
+
+def test_escape_clears_the_room_then_the_node_then_leaves_the_screen() -> None:
+    view = view_at(CALM, fallen)
+    selection = Selection(screen="rooms", selected=N4, room="room-7")
+    steps: list[tuple[str, str | None, str]] = []
+    for _ in range(3):
+        selection = after_key(selection, "back", view, CALM)
+        steps.append((selection.screen, selection.selected, selection.room))
+    assert steps == [("rooms", N4, ""), ("rooms", None, ""), ("home", None, "")]
+
+
+def test_the_chosen_room_stands_out_without_colour() -> None:
+    frame = paint(scene("calm", colour=False), 80, 24)
+    grounds = {ink_at(i).bg for row in frame.inks for i in row}
+    assert "selection" in grounds
+
+
+@pytest.mark.wording
+def test_the_help_sheet_names_the_keys_of_rooms() -> None:
+    frame = paint(scene("calm"), 120, 36)
+    paint_help(frame, scene("calm"), "rooms")
+    shown = text(frame)
+    assert "next room" in shown
+
+
+@pytest.mark.parametrize("width", [120, 80])
+@pytest.mark.wording
+def test_filter_shows_matching_rooms_and_counts_hidden_rooms(width: int) -> None:
+    whole = paint(scene("calm"), width, 36)
+    frame = paint(scene("calm", filter="room-12"), width, 36)
+    text = "\n".join(frame.lines())
+    total = sum(1 for hit in whole.hits if str(hit.target).startswith(ROOM))
+    rooms = {hit.target for hit in frame.hits if str(hit.target).startswith(ROOM)}
+    assert rooms == {ROOM + "room-12"}
+    assert f"{total - 1} of {total} hidden" in text
+    nowhere = "\n".join(paint(scene("calm", filter="no such"), width, 36).lines())
+    assert "Press esc" in nowhere
+
+
+def test_node_filter_shows_its_lane_with_unchanged_counts() -> None:
+    whole, frame = paint(scene("calm"), 120, 36), paint(scene("calm", filter="n2"), 120, 36)
+    targets = {hit.target for hit in frame.hits if isinstance(hit.target, str)}
+    assert "n2" in targets
+    assert "n1" not in targets
+    assert lane(frame, "n2").split()[-3:] == lane(whole, "n2").split()[-3:]
+
+
+@pytest.mark.wording
+def test_a_merged_duplicate_is_reported_once() -> None:
+    shown = "\n".join(paint(scene_at(HEALED, twins), 200, 55).lines())
+    stopped = re.findall(r" n\d stopped (\w+ \w+|\S+)", shown)
+    assert set(stopped) == {"a duplicate"}

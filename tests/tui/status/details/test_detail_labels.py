@@ -1,0 +1,19 @@
+"""Tests the display text for the labels of an external node's details."""
+
+import pytest
+
+from tui.status.details.detail_labels import display_label
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("label", "text"),
+    [
+        ("behind its master", "replication lag"),
+        ("moves to r7002", "migrating to r7002"),
+        ("moves from r7001", "importing from r7001"),
+        ("run queue", "run queue"),
+    ],
+)
+def test_display_label(label: str, text: str) -> None:
+    assert display_label(label) == text

@@ -1,0 +1,262 @@
+"""Tests of the key screen: replica comparison, siblings, read results and the key prompt."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from cluster.store.versions import Context, CopyShown, RoomCopyShown, SiblingShown
+from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.status.diagnoses import figures
+from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at
+from tests.tui.traced import view as real_view
+from tui.dashboard.key_inspector import KeyInspector
+from tui.draw.frame import Frame
+from tui.scene import Scene
+from tui.screens.keys.screen import paint
+from tui.status.details.key_detail import (
+    KEY_TARGET,
+    format_context,
+    locate_key,
+    query_unavailable_reason,
+    relation,
+    replica_summary,
+    value_text,
+)
+from tui.status.state.coverage import common_ring
+from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading
+
+KEY = "room:7/a1"
+SIZES = [(120, 36), (80, 24)]
+
+
+def value(node: str, counter: int, text: str, at: int = QUIET) -> SiblingShown:
+    return SiblingShown(f"{node}.1f.1", counter, node, at, "value", "text/plain", len(text),
+                        b64encode(text.encode()).decode())  # fmt: skip
+
+
+def copy(node: NodeId, context: Context, *siblings: SiblingShown, at: int = DEAD) -> KeyCopy:
+    return KeyCopy(node, at, CopyShown(node, True, context, siblings))
+
+
+def owners() -> tuple[NodeId, ...]:
+    return locate_key(KEY, common_ring(view_at(QUIET).nodes, QUIET))[2]
+
+
+RED, BLUE = value("n1", 1, "red", QUIET - SECOND), value("n1", 2, "blue")
+A: Context = {"n1.1f.1": 1}
+B: Context = {"n1.1f.1": 2}
+
+
+def whole() -> Inspection:
+    return Inspection(
+        KEY,
+        copies=tuple(copy(name, B, BLUE) for name in owners()),
+        readings=(KeyReading(owners()[0], 0, 200, 2_300, owners()[:2]),),
+    )
+
+
+def forked() -> Inspection:
+    first, second, third = owners()
+    other = value("n5", 1, "green", QUIET + 40_000)
+    fork: Context = {**A, "n5.1f.1": 1}
+    missing = KeyCopy(third, 0, trouble="HTTP unreachable")
+    keeper = next(name for name in view_at(QUIET).nodes if name not in owners())
+    return Inspection(
+        KEY,
+        copies=(
+            copy(first, {**B, "n5.1f.1": 1}, BLUE, other),
+            copy(second, fork, RED, other),
+            missing,
+            copy(keeper, B, BLUE),
+        ),
+        readings=(
+            KeyReading(first, 0, 300, 2_300, (first, second)),
+            KeyReading(first, 3, 503, 1_500_000, (), "2 of 3 replicas answered"),
+        ),
+    )
+
+
+def scene(seen: Inspection, at: int = DEAD) -> Scene:
+    return replace(scene_at(at), inspection=seen)
+
+
+def text(frame: Frame) -> str:
+    return "\n".join(frame.lines())
+
+
+MOMENTS = {"asked": lambda: Inspection(KEY), "whole": whole, "forked": forked}
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_key_screen_matches_golden_file(moment: str, width: int, height: int) -> None:
+    assert_golden_body(
+        f"key-{moment}-{width}x{height}", paint(scene(MOMENTS[moment]()), width, height)
+    )
+
+
+@given(st.integers(1, 220), st.integers(1, 70), st.sampled_from(sorted(MOMENTS)))
+def test_frame_has_the_requested_size(width: int, height: int, moment: str) -> None:
+    frame = paint(scene(MOMENTS[moment]()), width, height)
+    assert [len(row) for row in frame.chars] == [width] * height
+    assert_known_roles(frame)
+
+
+# --- what copies mean together --------------------------------------------------------------------
+
+
+def test_replicas_are_compared_by_version_vector() -> None:
+    first, second, third = owners()
+    newest, behind = copy(first, B, BLUE), copy(second, A, RED)
+    apart = copy(third, {**A, "n5.1f.1": 1}, RED)
+    assert relation(newest, (newest, behind)) == "newest"
+    assert relation(behind, (newest, behind)) == "behind"
+    assert relation(apart, (newest, apart)) == "apart"
+    sides = (newest, copy(second, B, BLUE), apart, copy(N4, {**A, "n5.1f.1": 1}, RED))
+    assert {relation(each, sides) for each in sides} == {"apart"}
+    assert relation(copy(first, {}), (newest, behind)) == "nothing"
+    assert relation(KeyCopy(first, 0), (newest,)) == "unknown"
+
+
+@given(st.lists(st.dictionaries(st.sampled_from("abc"), st.integers(1, 3)), min_size=1, max_size=4))
+def test_replica_is_behind_or_concurrent_only_if_another_has_newer_writes(
+    contexts: list[Context],
+) -> None:
+    copies = tuple(copy(NodeId(f"n{i}"), {f"{a}.1.1": c for a, c in each.items()})
+                   for i, each in enumerate(contexts))  # fmt: skip
+    for each in copies:
+        assert each.held is not None
+        stands = relation(each, copies)
+        rest = [c.held.context for c in copies if c is not each and c.held is not None]
+        ahead = any(
+            count > each.held.context.get(actor, 0) for c in rest for actor, count in c.items()
+        )
+        assert (stands in ("behind", "apart")) == (ahead and bool(each.held.context))
+
+
+@pytest.mark.wording
+def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
+    assert replica_summary(whole(), owners()).text == "3 of 3 replicas have the newest version."
+    said = replica_summary(forked(), owners())
+    assert said.tone == "warn"
+    assert "2 siblings" in said.text
+    assert f"{owners()[2]} did not respond" in said.text
+    nobody = Inspection(KEY, copies=(copy(owners()[0], {}),))
+    assert "No node stores" in replica_summary(nobody, owners()).text
+    unheard = replace(nobody, copies=(*nobody.copies, KeyCopy(owners()[1], 0)))
+    assert (
+        f"might exist, because {owners()[1]} did not respond"
+        in replica_summary(unheard, owners()).text
+    )
+
+
+@pytest.mark.wording
+def test_vectors_and_values_are_short() -> None:
+    assert format_context({"n1.1f.1": 2, "n1.20.1": 1, "n5.1f.3": 4}) == "n1:2+1 n5:4"
+    assert value_text(BLUE) == '"blue"'
+    assert value_text(replace(BLUE, value="/wA=", size=2)) == "2 bytes"
+    assert value_text(replace(BLUE, kind="deleted")) == "deleted"
+    assert value_text(replace(BLUE, kind="counter", value="7")) == "counter 7"
+    room = RoomCopyShown("quiz", 4, "n3", 120, failed=False)
+    assert value_text(replace(BLUE, kind="room", room=room)) == "quiz, token 4 of n3, 120 B"
+
+
+@pytest.mark.wording
+def test_room_key_is_labelled_with_its_room() -> None:
+    seen = Inspection("room/room-7", copies=(copy(owners()[0], {}),))
+    assert "the record of room room-7" in text(paint(scene(seen), 120, 36))
+
+
+# --- where nobody can be asked --------------------------------------------------------------------
+
+
+@pytest.mark.wording
+def test_key_location_is_shown_when_replicas_cannot_be_queried() -> None:
+    why = query_unavailable_reason(live=True, following=False, simulated=False)
+    shown = text(paint(scene(Inspection(KEY, why_not=why)), 120, 36))
+    assert "only live" in shown
+    assert all(name in shown for name in owners())
+    assert "simulated" in query_unavailable_reason(live=True, following=True, simulated=True)
+    assert "No node is reachable" in query_unavailable_reason(
+        live=False, following=True, simulated=False
+    )
+    assert not query_unavailable_reason(live=True, following=True, simulated=False)
+
+
+@pytest.mark.wording
+def test_key_screen_paints_before_a_ring_is_known() -> None:
+    shown = paint(Scene(ClusterView(), START, inspection=Inspection(KEY)), 120, 36)
+    assert "Querying the nodes" in text(shown)
+
+
+def test_an_owner_that_is_dead_is_shown_dead() -> None:
+    assert N4 in view_at(DEAD).nodes
+    rows = [line for line in paint(scene(whole()), 120, 36).lines() if " replica " in line]
+    assert ["✕" in row for row in rows] == [name == N4 for name in owners()]
+
+
+# --- typing ---------------------------------------------------------------------------------------
+
+
+def test_key_prompt_supports_typing_and_editing() -> None:
+    inspector = KeyInspector(lambda: None)
+    inspector.open_prompt()
+    keys = (("r", "r"), ("colon", ":"), ("x", "x"), ("backspace", None), ("up", None), ("7", "7"))
+    for key, character in keys:
+        assert inspector.handle_key(key, character)
+        assert inspector.typing
+    assert inspector.handle_key("enter", None)
+    assert (inspector.typing, inspector.seen.key) == (False, "r:7")
+    inspector.open_prompt()
+    assert inspector.handle_key("escape", None), "the key that was looked at before still is"
+
+
+def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
+    seen, now = real_view()
+    scene_of = Scene(seen, now, own=True)
+    inspector = KeyInspector(lambda: None)
+    inspector.follow(scene_of, looking=False)
+    inspector.open_prompt()
+    first, *others = inspector.seen.offered
+    assert first == "room:7/a1"
+    assert inspector.handle_key("down", None)
+    shown = text(paint(replace(scene_of, inspection=inspector.seen), 80, 24))
+    assert f"◆ {first}" in shown
+    assert inspector.handle_key("up", None)
+    assert inspector.seen.typing == [first, *others][-1]
+    assert inspector.handle_key("down", None)
+    assert inspector.handle_key("enter", None)
+    assert inspector.seen.key == first
+
+
+def test_tab_shows_the_followed_key_and_lists_recent_keys_without_a_prompt() -> None:
+    live = Scene(*real_view(), live=False)
+    inspector = KeyInspector(lambda: None)
+    inspector.follow(live, looking=True)
+    assert inspector.seen.key == "room:7/a1"
+    assert inspector.seen.key in inspector.seen.offered
+    assert not inspector.typing
+
+
+def test_list_is_left_of_the_details_on_a_large_screen() -> None:
+    frame = paint(scene(replace(forked(), offered=("other", KEY))), 200, 55)
+    hits = {hit.target: hit for hit in frame.hits if isinstance(hit.target, str)}
+    listed = hits[KEY_TARGET + "other"], hits[KEY_TARGET + KEY]
+    assert listed[0].y + 1 == listed[1].y
+    assert all(hits[name].x > listed[1].x + listed[1].width for name in owners())
+
+
+def test_siblings_or_a_silent_replica_make_the_summary_a_warning() -> None:
+    absent = Inspection(KEY, copies=(copy(owners()[0], {}),))
+    unheard = replace(absent, copies=(*absent.copies, KeyCopy(owners()[1], 0)))
+    lines = [replica_summary(each, owners()) for each in (whole(), forked(), absent, unheard)]
+    assert [line.tone for line in lines] == ["good", "warn", "plain", "warn"]
+    assert owners()[2] in figures(lines[1].text)
+    assert owners()[1] in figures(lines[3].text)

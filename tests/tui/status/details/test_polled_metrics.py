@@ -1,0 +1,61 @@
+"""Tests of what the dashboard shows for external nodes that are polled slowly or not at all."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.findings import OUT_OF_REACH, Finding
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import EngineInfo
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.sources.poll_facts import PollDiffer
+from tui.status.details.metrics import throughput
+from tui.status.health.findings import findings
+from tui.view.model import ClusterView
+from tui.view.series import fill_gaps, node_series, operations, recent
+
+POLL_US = 450_000
+NAMES = [NodeId(name) for name in ("r1", "r2", "r3")]
+OPINIONS = dict.fromkeys(NAMES, PolledState(MemberState.ALIVE))
+ENGINE = EngineInfo("Redis", POLL_US, ("operations",))
+
+
+def poll_in_turns(polls: int, troubles: tuple[Finding, ...] = ()) -> ClusterView:
+    """Poll one node at a time. Each node serves 20 operations per second."""
+    differ, view = PollDiffer(1), ClusterView()
+    for number in range(polls):
+        name = NAMES[number % len(NAMES)]
+        rows = {name: PolledNode(name, OPINIONS, operations_per_s=20.0)}
+        poll = Poll(100_000_000 + number * POLL_US, POLL_US, rows, {}, ENGINE, troubles)
+        view = fold(view, differ.diff(poll))
+    return view
+
+
+@pytest.mark.parametrize("columns", [30, 60, 110, 220])
+def test_charts_have_no_gaps_between_turns(columns: int) -> None:
+    view = poll_in_turns(160)
+    # The first slots can precede a node's first sample in the chart.
+    start = columns // 10
+    assert set(throughput(view, view.at, columns)[0].values[start:]) == {60.0}
+    for node in view.nodes.values():
+        assert set(node_series(node, view.at, columns, operations)[start:]) == {20.0}
+
+
+def test_last_sample_is_recent_until_the_next_one_is_overdue() -> None:
+    node = poll_in_turns(9).nodes[NAMES[0]]
+    last = node.samples[-1]
+    assert recent(node, last.at + 1_300_000) == [last]
+    assert recent(node, last.at + 3_000_000) == []
+
+
+def test_longer_gap_is_not_filled() -> None:
+    series = [None, 1.0, None, None, 2.0, None, None, None, 3.0, None]
+    assert fill_gaps(series, 2) == [None, 1.0, 1.0, 1.0, 2.0, None, None, None, 3.0, 3.0]
+
+
+def test_large_cluster_does_not_ask_for_more_addresses() -> None:
+    notice = Finding(OUT_OF_REACH, "too large", "", alarm=False, subcode="large-cluster")
+    view = poll_in_turns(1, (notice,))
+    silent = [finding for finding in findings(view, view.at) if finding.code == "node-silent"]
+    assert [finding.subcode for finding in silent] == ["large-cluster"]

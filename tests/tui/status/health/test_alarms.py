@@ -1,0 +1,63 @@
+"""Tests of alarm codes, their descriptions and their order."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, get_args
+
+from msgspec.structs import replace
+
+from cluster.findings import AlarmCode, Finding, NoticeCode
+from cluster.membership.members import NodeId
+from tests.tui.story import QUIET, view_at
+from tui.engines.poll import Poll
+from tui.sources.sanitize import sanitized
+from tui.status.health.alarms import NOTICES, WORDS, alarms
+from tui.status.health.verdict import verdict
+from tui.status.text.finding_text import describe
+
+
+def test_every_code_has_a_description() -> None:
+    assert tuple(WORDS) == get_args(AlarmCode)
+    assert tuple(NOTICES) == get_args(NoticeCode)
+
+
+def test_unknown_code_from_a_later_release_is_sorted_last() -> None:
+    later: Any = "too-still"
+    troubles = (Finding(later, "n1 is too still", ""), Finding("no-spare", "n2 is away", ""))
+    found = alarms(replace(view_at(QUIET), troubles=troubles), QUIET)
+    assert [alarm.code for alarm in found] == ["no-spare", "too-still"]
+
+
+def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
+    view = view_at(QUIET)
+    names = tuple(view.nodes)
+    apart = {name: replace(view.nodes[name], refused_at=QUIET, refusal="full") for name in names}
+    (alarm,) = alarms(replace(view, nodes=apart), QUIET)
+    assert alarm.code == "writes-refused"
+    assert all(name in describe(alarm) for name in names)
+    why = "; ".join(f"start r{number}.example.org with its data" for number in range(100))
+    look = sanitized(
+        Poll(0, 0, {}, troubles=(Finding("queries-refused", "Every query is refused", why),))
+    )
+    (alarm, *_) = alarms(replace(view, troubles=look.troubles), QUIET)
+    assert describe(alarm) == f"Every query is refused: {why}"
+
+
+def test_new_disks_are_an_alarm_only_if_keys_may_be_lost() -> None:
+    view = view_at(QUIET)
+    new = NodeId("n3"), NodeId("n4")
+    told = {**view.nodes, "n1": replace(view.nodes[NodeId("n1")], new_disks=new)}
+    assert not alarms(replace(view, nodes=told), QUIET), "they are filled again by others"
+    founded = {name: replace(node, unproven=64) for name, node in view.nodes.items()}
+    assert not alarms(replace(view, nodes=founded), QUIET), "a new cluster has lost nothing"
+    told["n3"] = replace(view.nodes[NodeId("n3")], unproven=12)
+    lost = replace(view, nodes=told)
+    (alarm,) = alarms(lost, QUIET)
+    assert (alarm.code, alarm.nodes) == ("data-lost", new)
+    assert verdict(lost, QUIET).spans[0].finding == alarm
+
+
+def test_each_reason_of_the_exit_code_is_documented() -> None:
+    page = (Path(__file__).parents[3] / "docs/reference/status.md").read_text("utf-8")
+    assert [word for word in WORDS if f"| `{word}` |" not in page] == []

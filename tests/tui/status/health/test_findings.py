@@ -1,0 +1,438 @@
+"""The findings of each scenario, and that the verdict, the exit status and `--json` follow from them."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tests.tui.status.diagnoses import diagnosis, figures, shown
+from tests.tui.status.scenarios import N1, N2, N3, SCENARIOS, changed
+from tests.tui.story import DEAD, N4, QUIET, SECOND, view_at
+from tui.cli.text.status_text import StatusWatch, status, status_text, to_json
+from tui.status.health.alarms import alarms
+from tui.status.health.findings import assess, findings
+from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
+from tui.status.text.finding_text import describe, describe_within, headline
+from tui.status.text.statements import long_text
+from tui.view.format import Tone
+
+EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
+    "empty": ("plain",
+        ["nobody-reports/no-reports()"],
+        ["critical nobody-reports/no-reports"]),
+    "starting": ("plain",
+        ["nobody-reports/no-reports(5)"],
+        ["critical nobody-reports/no-reports"]),
+    "joining": ("plain",
+        ["nodes-starting/joining(3 5 n4 n5)"],
+        ["warning views-differ/members-differ n2 n3 n4 n5"]),
+    "settling": ("plain",
+        ["nodes-starting/settling(5)"],
+        ["warning views-differ/rings-differ"]),
+    "quiet": ("good",
+        ["nodes-agree(5)", "replicas-available(3)"], []),
+    "killed": ("warn",
+        ["node-failed/killed(0.20 n4)", "failure-detection/unnoticed()",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/gone n4"]),
+    "suspected-by-some": ("warn",
+        ["node-failed/killed(0.42 n4)", "failure-detection/suspected-by-some(3 4 n3)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/suspect n4", "warning views-differ/members-differ n3"]),
+    "suspected-by-all": ("warn",
+        ["node-failed/killed(0.50 n4)", "failure-detection/suspected-by-all(0.41 4)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/suspect n4"]),
+    "dead-for-some": ("bad",
+        ["node-failed/killed(1.0 n4)", "failure-detection/dead-for-some(3 4 n5)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/dead n4", "warning views-differ/members-differ n5"]),
+    "dead": ("bad",
+        ["node-dead/killed(3.2 n4)", "replicas-reduced/one-missing(2 3 41 64)",
+         "hints-waiting(60 n4)"],
+        ["warning member-away/dead n4"]),
+    "returning": ("warn",
+        ["node-returning/rejoining(n4)", "failure-detection/seen-by-some(2 4 n2 n5)",
+         "replicas-available(3)"],
+        ["warning views-differ/members-differ n2 n5"]),
+    "back": ("warn",
+        ["node-back(n4)", "recovery-progress/hints-delivered(126 15 n5)", "replicas-available(3)"], []),
+    "recovered": ("good",
+        ["node-recovered/unaudited(1.0 1.9 126 n4)", "replicas-available(3)"], []),
+    "recovered-and-audited": ("good",
+        ["node-recovered/audited(1.0 1.9 126 n4)", "replicas-available(3)"], []),
+    "rebuilding": ("warn",
+        ["node-removed/rebuilding(9.6 n4)", "recovery-progress/transfers(30 8 n1 n2 n3 n5)",
+         "replicas-reduced/one-missing(2 3 40 64)"],
+        ["warning member-away/removed n4"]),
+    "rebuilt": ("warn",
+        ["node-removed/rebuilt(14.0 38 n4)", "replicas-available(3)"],
+        ["warning member-away/removed n4"]),
+    "paused": ("warn",
+        ["node-failed/paused(1.0 n4)", "failure-detection/suspected-by-some(3 4 n3)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/suspect n4", "warning views-differ/members-differ n3"]),
+    "resumed": ("warn",
+        ["node-returning/answers-again(n4)", "failure-detection/seen-by-some(3 4 n5)",
+         "replicas-available(3)"],
+        ["warning views-differ/members-differ n5"]),
+    "false-alarm": ("good",
+        ["false-alarm/refuted(2.1 n4)", "replicas-available(3)"], []),
+    "just-cut-off": ("bad",
+        ["several-failed/cut-off(0.10 n1 n2)", "replicas-reduced/one-missing(2 3 60 64)"], []),
+    "cut-off": ("bad",
+        ["several-failed/cut-off(1.0 n1 n2)", "replicas-reduced/one-missing(2 3 60 64)"],
+        ["warning views-differ/members-differ n1 n2 n3 n4 n5"]),
+    "split": ("bad",
+        ["split-sides(5.0 n1 n2 n3 n4 n5)", "split-service/all-write()", "no-arbiter()"],
+        ["critical split/minority n1 n2"]),
+    "audit-failed": ("bad",
+        ["data-lost/audit-failed(3 4,000)", "nodes-agree(5)", "replicas-available(3)"],
+        ["critical data-lost/audit-failed"]),
+    "audit-failed-after-recovery": ("bad",
+        ["data-lost/audit-failed(3 4,000)", "node-recovered/unaudited(1.0 1.9 126 n4)",
+         "replicas-available(3)"],
+        ["critical data-lost/audit-failed"]),
+    "audit-while-dead": ("bad",
+        ["audit-early(0 3 4,000)", "node-dead/killed(3.2 n4)",
+         "replicas-reduced/one-missing(2 3 41 64)", "hints-waiting(60 n4)"],
+        ["warning member-away/dead n4"]),
+    "audit-while-returning": ("warn",
+        ["audit-early(0 3 4,000)", "node-back(n4)",
+         "recovery-progress/hints-delivered(126 15 n5)", "replicas-available(3)"], []),
+    "unreported-kill": ("warn",
+        ["node-failed/silent(0.42 n4)", "failure-detection/suspected-by-some(3 4 n3)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/suspect n4", "warning views-differ/members-differ n3"]),
+    "facts-missed": ("good",
+        ["nodes-agree(5)", "replicas-available(3)", "facts-missed(812)"], []),
+    "reports-ended": ("bad",
+        ["nobody-reports/no-reports(12.0)"],
+        ["critical nobody-reports/no-reports"]),
+    "http-closed": ("warn",
+        ["node-silent/http-unreachable(n4)", "replicas-available(3)"], []),
+    "http-fails": ("bad",
+        ["member-away/http-fails(n1 n2 n3 n4 n5)", "replicas-available(3)"],
+        ["critical member-away/http-fails n4"]),
+    "reports-late": ("warn",
+        ["node-silent/reports-late(5.0 n4)", "replicas-available(3)"], []),
+    "stopped-outside-sample": ("warn",
+        ["node-silent/unsampled(n4)", "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/gone n4"]),
+    "news-spreading": ("warn",
+        ["views-agreeing(3 4)", "news-spreading(0.13 n3 n4)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning views-differ/members-differ n3"]),
+    "two-killed": ("bad",
+        ["replicas-reduced/several-missing(1 18 3 64)", "several-failed/away(0.70 1.0 2 n2 n4)"],
+        ["warning member-away/gone n2 n4"]),
+    "dead-owner-of-all": ("bad",
+        ["node-dead/killed(3.2 n4)", "replicas-reduced/one-missing(2 3)", "hints-waiting(60 n4)"],
+        ["warning member-away/dead n4"]),
+    "one-replica": ("good",
+        ["nodes-agree(5)", "replicas-available/one-owner()"], []),
+    "leaving": ("good",
+        ["nodes-agree(5)", "replicas-available(3)"], []),
+    "drained": ("good",
+        ["nodes-agree(5)", "replicas-available(3)"], []),
+    "restart-unnoticed": ("good",
+        ["nodes-agree/node-started(5 n4)", "replicas-available(3)"], []),
+    "new-disks": ("bad",
+        ["data-lost/new-disks(n3 n4)", "nodes-agree(5)"],
+        ["critical data-lost/new-disks n3 n4"]),
+    "one-of-three-left": ("bad",
+        ["too-few-owners/keys-refused(1 2)", "nodes-agree(1)"],
+        ["critical too-few-owners/keys-refused", "critical member-away/dead n2 n3"]),
+    "three-of-five-left": ("bad",
+        ["nodes-agree(3)", "replicas-reduced/several-missing(1 21 3 64)"],
+        ["warning member-away/dead n4 n5"]),
+    "removed": ("warn",
+        ["nodes-agree/node-removed(4 n5)", "replicas-reduced/one-missing(2 3 40 64)"],
+        ["warning member-away/removed n5"]),
+    "marked-dead-while-running": ("bad",
+        ["split-service/no-quorum(2 n1 n2 n3)", "split-sides(n1 n2 n3)", "no-arbiter()"],
+        ["critical member-away/cut-off n3", "critical views-differ/members-differ n1 n2"]),
+    "two-nodes": ("good",
+        ["nodes-agree(2)", "replicas-available(2)", "no-failure-margin()"], []),
+    "three-nodes": ("good",
+        ["nodes-agree(3)", "replicas-available(3)"], []),
+    "all-copying": ("bad",
+        ["too-few-owners/owners-down()", "nodes-agree(4)",
+         "partitions-copying/running(256 n1 n2 n3 n4)"],
+        ["critical too-few-owners/owners-down"]),
+    "other-secret": ("bad",
+        ["split/secrets-differ(n1 n3)"],
+        ["critical split/secrets-differ n3", "critical member-away/cut-off n3"]),
+    "restarted-cut-off": ("bad",
+        ["split-service/no-quorum(2 n1 n2 n3)", "split-sides(n1 n2 n3)", "no-arbiter()"],
+        ["critical split/minority n3", "critical member-away/cut-off n3"]),
+    "old-secret-errors": ("bad",
+        ["split-service/no-quorum(2 n1 n2 n3)", "split-sides(n1 n2 n3)", "no-arbiter()"],
+        ["critical split/minority n3", "critical member-away/cut-off n3"]),
+    "newcomer-with-other-secret": ("bad",
+        ["too-few-owners/keys-refused(1 2)", "secrets-differ(10.0.0.7 n1)"],
+        ["critical too-few-owners/keys-refused"]),
+    "one-disk-full": ("warn",
+        ["copies-missing/refusing(n3)", "nodes-agree(5)"],
+        ["warning copies-missing/refusing n3"]),
+    "two-disks-full": ("warn",
+        ["copies-missing/refusing(2 n1 n3)", "nodes-agree(5)"],
+        ["warning copies-missing/refusing n1 n3"]),
+    "three-disks-full": ("bad",
+        ["copies-missing/refusing(n1 n2 n3)", "few-answered(10 23)", "nodes-agree(5)",
+         "replicas-available(3)"],
+        ["critical copies-missing/refusing n1 n2 n3"]),
+    "four-disks-full": ("bad",
+        ["writes-refused/refusing(n1 n2 n3 n4)", "nodes-agree(5)", "replicas-available(3)"],
+        ["critical writes-refused/refusing n1 n2 n3 n4"]),
+    "full-disks-cannot-copy": ("bad",
+        ["too-few-owners/owners-cannot-copy(25)", "writes-refused/refusing(n2 n3 n4 n5)",
+         "nodes-agree(5)", "partitions-copying/running(128 n2 n3)"],
+        ["critical writes-refused/refusing n2 n3 n4 n5",
+         "critical too-few-owners/owners-cannot-copy"]),
+    "hints-for-a-full-disk": ("warn",
+        ["copies-missing/refusing(n3)", "nodes-agree(5)", "partitions-copying/running(4 n3)"],
+        ["warning copies-missing/refusing n3"]),
+    "few-answered": ("bad",
+        ["nodes-agree(5)", "few-answered(10 61)", "replicas-available(3)"], []),
+    "most-operations-fail": ("bad",
+        ["queries-refused/operations-fail(n3)", "nodes-agree(5)", "replicas-available(3)"],
+        ["critical queries-refused/operations-fail n3"]),
+    "some-operations-fail": ("bad",
+        ["queries-refused/operations-fail(33 n1 n3)", "nodes-agree(5)", "replicas-available(3)"],
+        ["critical queries-refused/operations-fail n1 n3"]),
+    "one-master": ("good",
+        ["master-agreed/all(1 5 n1)", "replica-layout/failover(5)"], []),
+    "two-masters": ("bad",
+        ["several-masters/all-write(3.1 n1 n3)", "followers(n1 n2 n3 n4 n5)",
+         "replica-layout/failover(5)"],
+        ["critical no-master/not-followed n1 n3", "critical split/minority n1 n2"]),
+    "writes-discarded": ("bad",
+        ["writes-discarded/acknowledged(212 n1 n3)", "master-leads(3 4 n1)",
+         "replica-layout/failover(5)"], []),
+    "master-stepped-down": ("bad",
+        ["master-missing/electing(0.20 n1)", "replica-layout/majority(3 5)"],
+        ["critical no-master/not-followed", "critical views-differ/members-differ n1 n2 n3 n4 n5"]),
+    "minority-without-master": ("bad",
+        ["split-service/no-majority(2 5 n1 n2)", "master-leads(2 n3 n4 n5)",
+         "client-answers(162)", "split-sides(6.0 n1 n2 n3 n4 n5)", "replica-layout/majority(3 5)"],
+        ["critical no-master/not-followed n3", "critical split/minority n1 n2"]),
+    "single-master": ("good",
+        ["master-agreed/all(5 n1)", "replica-layout/single(n1)"], []),
+    "single-master-dead": ("bad",
+        ["master-missing/irreplaceable(0 36 4 n1)", "replica-layout/single(n1)"],
+        ["critical no-master/not-followed", "critical member-away/dead n1"]),
+    "elected-master-dead": ("bad",
+        ["master-missing/electing(3.0 n1)", "client-answers(0 72)",
+         "replica-layout/majority(3 4 5)"],
+        ["critical no-master/not-followed", "critical member-away/dead n1"]),
+    "master-changed": ("warn",
+        ["master-changed(0.90 1.1 2 n1 n2)", "followers/count(4)", "replica-layout/failover(4 5)"],
+        ["warning member-away/paused n1"]),
+    "paused-master-resumed": ("bad",
+        ["several-masters/all-write(0.30 n1 n2)", "followers(n1 n2 n3 n4 n5)",
+         "replica-layout/failover(5)"],
+        ["critical no-master/not-followed n1 n2"]),
+    "rooms-well": ("good",
+        ["nodes-agree(5)", "rooms-well(40)", "replicas-available(3)"], []),
+    "rooms-homeless": ("warn",
+        ["node-failed/killed(0.30 n4)", "rooms-recovering/none-running(7 n4)",
+         "failure-detection/unnoticed()", "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/gone n4"]),
+    "rooms-recovering": ("bad",
+        ["node-dead/killed(1.4 n4)", "rooms-recovering/some-running(3 7 n4)",
+         "replicas-reduced/one-missing(2 3 41 64)", "hints-waiting(18 n4)"],
+        ["warning member-away/dead n4"]),
+    "rooms-recovered": ("bad",
+        ["node-dead/killed(2.6 n4)", "rooms-recovered(1.5 2.0 7 n4)",
+         "replicas-reduced/one-missing(2 3 41 64)", "hints-waiting(48 n4)"],
+        ["warning member-away/dead n4"]),
+    "room-given-up": ("bad",
+        ["nodes-agree(5)", "rooms-given-up(3)", "replicas-available(3)"], []),
+    "rooms-on-both-sides": ("bad",
+        ["split-sides(5.0 n1 n2 n3 n4 n5)", "rooms-run-twice/split(12)",
+         "split-service/all-write()", "no-arbiter()"],
+        ["critical split/minority n1 n2"]),
+    "rooms-healed": ("warn",
+        ["several-failed/all-back(1.4 n1 n2)", "replicas-reduced/one-missing(2 3 60 64)",
+         "rooms-well(40)"], []),
+    "thousand-rooms": ("good",
+        ["nodes-agree(5)", "rooms-well(1,000)", "replicas-available(3)"], []),
+    "room-runs-twice": ("bad",
+        ["nodes-agree(5)", "rooms-run-twice/one(7 n1 n2)", "replicas-available(3)"], []),
+    "room-crashed": ("warn",
+        ["nodes-agree(5)", "rooms-waiting(1 2.0)", "replicas-available(3)"], []),
+    "rooms-paused": ("warn",
+        ["node-failed/paused(2.0 n4)", "rooms-waiting(2.0 7)",
+         "failure-detection/suspected-by-all(4)", "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/suspect n4"]),
+    "paused-rooms-recovered": ("bad",
+        ["node-dead/paused(5.0 n4)", "rooms-recovered(4.0 7 n4)",
+         "replicas-reduced/one-missing(2 3 41 64)"],
+        ["warning member-away/dead n4"]),
+}  # fmt: skip
+"""For each scenario: the tone, the findings for the status line except the rates, and the alarms."""
+
+
+def outline(finding: Finding) -> str:
+    """Return the diagnosis of a finding with the node names and numbers in its text."""
+    return f"{diagnosis(finding)}({' '.join(sorted({*figures(long_text(finding))}))})"
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario_has_the_expected_findings(name: str) -> None:
+    view, now = SCENARIOS[name]()
+    assessment = assess(view, now)
+    assert (
+        assessment.tone,
+        [outline(each) for each in assessment.line if each.code != "client-rates"],
+        [" ".join((each.severity, diagnosis(each), *each.nodes)) for each in alarms(view, now)],
+    ) == EXPECTED[name]
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_every_output_derives_from_the_findings(name: str) -> None:
+    view, now = SCENARIOS[name]()
+    listed, line, report = findings(view, now), verdict(view, now), status(view, now)
+    assert [each.word for each in (*report.reasons, *report.notices)] == [
+        each.code for each in listed
+    ]
+    assert report.fine == (not any(each.alarm for each in listed))
+    assert report.fine or line.tone != "good"
+    for spans in (line.spans, line.short_spans):
+        first = spans[0].finding
+        assert first == assess(view, now).line[0] or first.code == "still-gone"
+    for text, spans, gap in ((line.whole, line.spans, " "), (line.short, line.short_spans, " · ")):
+        assert gap.join(text[start:end] for start, end, _ in spans) == text
+        assert all(each in listed or each.code == "still-gone" for _, _, each in spans)
+    assert len(line.text) <= TEXT_MAX
+    assert len(line.short) <= SHORT_MAX
+
+
+def test_news_about_rooms_does_not_displace_the_replicas() -> None:
+    line = verdict(*SCENARIOS["rooms-recovered"]())
+    assert shown(line)[:3] == [
+        "node-dead/killed",
+        "rooms-recovered",
+        "replicas-reduced/one-missing",
+    ]
+
+
+def test_absent_nodes_that_no_statement_names_follow_the_worst_finding() -> None:
+    reminder = verdict(*SCENARIOS["one-of-three-left"]()).spans[1].finding
+    assert (reminder.code, reminder.nodes) == ("still-gone", (N2, N3))
+
+
+def test_a_leaving_node_is_named_until_it_is_done() -> None:
+    assert shown(verdict(*SCENARIOS["leaving"]()))[-1] == "node-draining/leaving"
+    assert "node-draining/leaving" not in shown(verdict(*SCENARIOS["drained"]()))
+
+
+def test_json_has_the_fields_of_a_finding() -> None:
+    reported = Finding(
+        "copies-missing",
+        "I",
+        "C",
+        (N1,),
+        7,
+        must_start=(N2,),
+        outlook="O",
+        next_step="N",
+        subcode="s",
+        clients_served=True,
+    )
+    document = msgspec.json.decode(
+        to_json(status(replace(view_at(QUIET), troubles=(reported,)), QUIET))
+    )
+    assert document["reasons"] == [
+        {
+            "word": "copies-missing", "text": describe(reported), "nodes": ["n1"], "severity": "warning",
+            "subcode": "s", "impact": "I", "cause": "C", "next_step": "N", "outlook": "O",
+            "must_start": ["n2"], "since": 7,
+        }
+    ]  # fmt: skip
+    assert {notice["severity"] for notice in document["notices"]} == {"info"}
+
+
+def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
+    watch = StatusWatch()
+    first, later = (status(view_at(at), at) for at in (DEAD, DEAD + SECOND))
+    assert first.verdict != later.verdict
+    assert watch.has_changed(first)
+    assert watch.block(first, DEAD)[1] == first.verdict
+    assert not watch.has_changed(later)
+    draining = status(
+        changed(view_at(DEAD), N1, drain=SCENARIOS["leaving"]()[0].nodes[N1].drain), DEAD
+    )
+    assert watch.has_changed(draining)
+    assert watch.block(draining, DEAD)[0] == ""
+
+
+def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
+    advice = "the disk is full: free some space where n3 keeps its data"
+    report = status(changed(view_at(QUIET), N3, refused_at=QUIET, refusal=advice), QUIET)
+    assert f"n3: {advice}." in status_text(report)
+
+
+def forms(finding: Finding) -> list[str]:
+    """Return the distinct descriptions of a finding from wide to narrow."""
+    return list(dict.fromkeys(describe_within(finding, width, ())[0] for width in range(99, 0, -1)))
+
+
+def test_a_narrow_line_keeps_the_step_only_where_a_node_must_be_started() -> None:
+    finding = Finding(
+        "queries-refused",
+        "I",
+        "long cause",
+        next_step="the whole step",
+        first_step="1st step",
+        short_step="go",
+        short_cause="why",
+    )
+    assert forms(finding) == ["I: long cause; the whole step", "I: long cause", "I: why", "I"]
+    assert [form.removeprefix("I: ") for form in forms(replace(finding, must_start=(N4,)))] == [
+        "long cause; the whole step", "why; the whole step", "the whole step", "why; 1st step", "1st step", "why; go", "go", "I",
+    ]  # fmt: skip
+    assert forms(replace(finding, cause="", short_cause="")) == [
+        "I: the whole step",
+        "I: 1st step",
+        "I: go",
+        "I",
+    ]
+
+
+def test_the_cause_is_dropped_instead_of_abbreviating_names() -> None:
+    names = (NodeId("a@example.org"), NodeId("b@example.org"))
+    finding = Finding("split", "a@example.org waits", "b@example.org hangs", names, subcode="s")
+    assert describe_within(finding, 40, names) == (describe(finding), True)
+    assert describe_within(finding, 20, names) == ("a@example.org waits", False)
+
+
+def test_a_finding_from_an_old_recording_is_shortened_and_classified() -> None:
+    old = Finding("no-spare", "All is answered; n1 holds it", "n2 is dead, long ago; start n2")
+    new = Finding(
+        "no-spare", "n1 holds it", nodes=(N1,), subcode="s", clients_served=True, ongoing=True
+    )
+    assert headline(old, "5 s") == headline(new, "5 s")
+    assert [form.partition(": ")[2] for form in forms(old)] == [
+        old.cause,
+        "n2 is dead, long ago",
+        "n2 is dead",
+        "",
+    ]
+
+
+@pytest.mark.wording
+def test_wording_of_a_headline() -> None:
+    finding = Finding("no-spare", "Slots hold keys", subcode="s", clients_served=True)
+    assert headline(finding, "5 s") == "Still serving; slots hold keys (5 s)"
+    assert (
+        headline(replace(finding, ongoing=True), "5 s", brief=True)
+        == "Serving; slots hold keys for 5 s"
+    )
+    assert (
+        headline(Finding("no-spare", "Refused (DOWN)", subcode="s"), "5 s") == "Refused (DOWN, 5 s)"
+    )

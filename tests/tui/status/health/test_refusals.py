@@ -1,0 +1,193 @@
+"""Tests of the reports of full disks and of operations that keep failing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts import (
+    Fact,
+    OperationRates,
+    PulseReported,
+)
+from cluster.lab.quiz_load import LoadHistory
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import RecentOperations
+from tests.tui.status.diagnoses import figures, shown, shown_text
+from tests.tui.status.scenarios import (
+    END,
+    FULL,
+    SCENARIOS,
+    changed,
+    disks_full,
+    with_operations,
+)
+from tests.tui.story import MS, SECOND
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.overview.screen import paint
+from tui.screens.panels.forecast import WRITABLE, claims, forecasts
+from tui.status.details.node_detail import node_sentence
+from tui.status.health.alarms import alarms
+from tui.status.health.verdict import verdict
+from tui.status.state.coverage import node_state
+from tui.view.model import ClusterView
+
+N1, N3, N5 = NodeId("n1"), NodeId("n3"), NodeId("n5")
+
+
+def lines_about_disks(view: ClusterView) -> Sequence[str]:
+    return [f"{line.node}: {line.text}" for line in view.events if line.kind == "upkeep.refused"]
+
+
+def test_node_is_marked_refusing_until_five_seconds_after_a_failed_write() -> None:
+    view = disks_full("n3")
+    assert node_state(view, NodeId("n3"), END).word == "refusing"
+    assert node_state(view, NodeId("n1"), END).word == "alive"
+    screen = paint(Scene(view, END), 120, 36).lines()
+    assert any("n3" in row and "refusing" in row for row in screen)
+    assert node_sentence(view, N3, END).tone == "bad"
+    freed = disks_full("n3", until=END - 6 * SECOND)
+    assert node_state(freed, NodeId("n3"), END).word == "alive"
+    assert not alarms(freed, END)
+
+
+def test_node_stays_refusing_while_it_reports_a_full_disk() -> None:
+    view = disks_full("n3", until=END - 8 * SECOND)
+    assert node_state(view, NodeId("n3"), END).word == "alive"
+    n3 = view.nodes[NodeId("n3")]
+    pulse = PulseReported(
+        250 * MS,
+        0,
+        OperationRates(),
+        {},
+        {},
+        {},
+        0,
+        0,
+        0,
+        0,
+        0,
+        (),
+        {},
+        "v",
+        "r",
+        0,
+        0,
+        trouble=FULL,
+    )
+    view = fold(view, [Fact(n3.name, n3.epoch, 1_000_000, END, END, pulse)])
+    assert node_state(view, NodeId("n3"), END).word == "refusing"
+    assert shown(verdict(view, END))[0] == "copies-missing/refusing"
+
+
+def test_failing_reads_are_reported_with_failing_writes() -> None:
+    """n2 and n3 were wiped, and their full disks take no copies."""
+    view, _ = SCENARIOS["full-disks-cannot-copy"]()
+    ring = view.nodes[N1].ring
+    assert ring is not None
+    unread = sum(
+        sum(ring.members[owner] in ("n2", "n3") for owner in owners) == 2 for owners in ring.owners
+    )
+    share = str(round(100 * unread / ring.partitions))
+    assert figures(shown_text(verdict(view, END), "too-few-owners")) == [share]
+    began = changed(view, started_at=END - SECOND, refused_at=0)
+    assert not alarms(began, END), "their first copies are on their way"
+
+
+def test_replicas_for_a_full_disk_wait_until_it_is_writable() -> None:
+    due = forecasts(Scene(*SCENARIOS["hints-for-a-full-disk"]()))
+    assert [(each.when, figures(each.what)) for each in due] == [
+        (WRITABLE, ["n3", "4"]),
+        (WRITABLE, ["n3", "7"]),
+    ]
+
+
+def test_many_refusals_are_one_line_of_the_log() -> None:
+    for names, expected in ((["n3"], ["240"]), (["n1", "n3"], ["n1", "n3", "480"])):
+        lines = [line for line in disks_full(*names).events if FULL.partition(":")[0] in line.text]
+        assert [figures(line.text) for line in lines] == [expected]
+
+
+@pytest.mark.wording
+def test_wording_of_a_full_disk_in_the_log_and_on_the_node_screen() -> None:
+    sentence = node_sentence(disks_full("n3"), N3, END).text
+    assert sentence.startswith("n3 cannot write to its disk (the disk is full)")
+    assert lines_about_disks(disks_full("n3")) == [f"n3: failed to store 240 writes: {FULL}"]
+    (both,) = lines_about_disks(disks_full("n1", "n3"))
+    assert both.endswith("n1 and n3 failed to store 480 writes: the disk is full")
+
+
+def test_absent_node_is_listed_after_the_cluster_wide_failure() -> None:
+    view = disks_full("n1", "n2", "n3", answered=3)
+    lost = {n: replace(b, state=MemberState.REMOVED) for n, b in view.nodes[N1].beliefs.items()}
+    rows = {
+        name: replace(node, beliefs={**node.beliefs, N5: lost[N5]}, process=("gone" if name == N5 else "running"))
+        for name, node in view.nodes.items()
+    }  # fmt: skip
+    said = verdict(replace(view, nodes=rows), END)
+    assert shown(said)[:2] == ["writes-refused/refusing", "still-gone"]
+    assert figures(shown_text(said, "still-gone")) == ["n5"]
+
+
+def test_few_failed_operations_are_not_reported() -> None:
+    assert "few-answered" not in shown(verdict(disks_full(answered=12), END))
+
+
+@pytest.mark.wording
+def test_availability_claim_fails_while_operations_fail() -> None:
+    def claim(view: ClusterView) -> tuple[str, str]:
+        (found,) = (c for c in claims(Scene(view, END)) if c.text.endswith("operations served"))
+        return found.mark, found.figure
+
+    assert claim(disks_full("n1", answered=3)) == ("no", "23.1% in the last 10 s")
+    over = disks_full()
+    assert claim(over) == ("yes", "longest wait 0.08 s")
+    assert over.load is not None
+    refused = replace(over, load=replace(over.load, unwritten_us=42 * SECOND))
+    assert claim(refused) == ("open", "write outage 42.0 s")
+
+
+def test_write_outage_is_measured_although_reads_succeed() -> None:
+    log = LoadHistory(0, 0)
+    for at in range(0, 10 * SECOND, SECOND // 10):
+        write = at % SECOND != 0
+        operation = log.begin_operation("write" if write else "read", "k", at)
+        log.end(operation, "failed" if write and at >= SECOND else "ok", at + 5 * MS)
+    now = 10 * SECOND
+    assert log.running.longest_outage(now).us < 2 * SECOND
+    assert log.writing.longest_outage(now).us > 8 * SECOND
+
+
+def test_failures_reported_by_nodes_raise_an_alarm() -> None:
+    view, now = SCENARIOS["most-operations-fail"]()
+    (alarm,) = alarms(view, now)
+    assert (alarm.code, alarm.nodes) == ("queries-refused", (N3,))
+    assert verdict(view, now).short_spans[0].finding == alarm
+
+
+def test_alarm_survives_a_good_second_and_ignores_a_few_failures() -> None:
+    mostly_good = RecentOperations(100, 12, 1)
+    assert alarms(with_operations(disks_full(), n3=mostly_good), END)
+    for over in (
+        RecentOperations(6, 6, 0),
+        RecentOperations(6, 2, 2),
+        RecentOperations(1_000, 50, 9),
+    ):
+        view = with_operations(disks_full(), n3=over)
+        assert not alarms(view, END)
+        assert verdict(view, END).tone == "good"
+
+
+def test_current_share_is_zero_when_nothing_has_succeeded_for_five_seconds() -> None:
+    view = disks_full()
+    tallies = tuple(
+        replace(tally, succeeded=0) if tally.at > END - 5 * SECOND else tally
+        for tally in view.court.tallies
+    )
+    scene = Scene(replace(view, court=replace(view.court, tallies=tallies)), END)
+    (served,) = (claim for claim in claims(scene) if claim.text.endswith("operations served"))
+    assert served.figure == "52.5% in the last 10 s"
+    assert served.brief.endswith("% served, now 0.0%")

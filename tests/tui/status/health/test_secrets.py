@@ -1,0 +1,58 @@
+"""Tests that a restarted node with a different secret is distinguished from a node that is cut off."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.membership.members import NodeId
+from tests.tui.status.diagnoses import figures
+from tests.tui.status.scenarios import (
+    SCENARIOS,
+    began_again,
+    quiet,
+)
+from tests.tui.story import SECOND
+from tui.cli.text.status_text import status
+from tui.scene import Scene
+from tui.screens.overview import screen as home
+from tui.status.health.findings import findings
+from tui.status.health.secrets import find_secret_mismatch
+from tui.status.state.agreement import agreement
+
+N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
+
+
+def test_node_with_a_different_secret_is_reported_with_a_next_step() -> None:
+    report = status(*SCENARIOS["other-secret"]())
+    assert [node.state for node in report.nodes[:2]] == ["alive", "alive"]
+    assert [node.name for node in report.nodes if node.other_secret] == ["n3"]
+    reason = report.reasons[0]
+    assert (reason.word, reason.subcode, reason.nodes) == ("split", "secrets-differ", ["n3"])
+    assert figures(reason.next_step) == ["n1"]
+
+
+def test_the_home_screen_explains_another_secret() -> None:
+    view, now = SCENARIOS["other-secret"]()
+    lines = home.paint(Scene(view, now), 120, 36).lines()
+    right_column = " ".join(line.partition("││")[2].strip("│ ") for line in lines)
+    (step,) = {
+        finding.next_step
+        for finding in findings(view, now)
+        if finding.subcode == "secrets-differ" and finding.alarm
+    }
+    assert step in right_column
+
+
+def test_secret_of_the_larger_side_is_the_reference() -> None:
+    now = quiet(3).at
+    view = began_again(N2, N3, refused_at=now - SECOND)
+    secret = find_secret_mismatch(view, agreement(view, now), now)
+    assert secret is not None
+    assert (secret.nodes, secret.model) == ((N1,), N2)
+
+
+@pytest.mark.parametrize("name", ["restarted-cut-off", "old-secret-errors"])
+def test_a_node_that_restarted_behind_a_broken_network_is_cut_off(name: str) -> None:
+    report = status(*SCENARIOS[name]())
+    assert [node.cut_off for node in report.nodes] == [False, False, True]
+    assert not any(node.other_secret for node in report.nodes)

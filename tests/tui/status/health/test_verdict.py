@@ -1,0 +1,105 @@
+"""The verdict fits its width, names every absent node, and never claims too much."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts import Fact
+from cluster.membership.members import MemberState, NodeId
+from tests.tui.status.diagnoses import figures, shown
+from tests.tui.story import (
+    KILLED,
+    MS,
+    N4,
+    RECOVERED,
+    SECOND,
+    START,
+    Teller,
+    lively,
+    paused_story,
+    removed_story,
+    split_story,
+    story,
+    view_at,
+)
+from tui.fold.fold import fold
+from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
+from tui.view.format import StatusLine
+from tui.view.model import ClusterView
+
+Tell = Callable[[], tuple[Fact, ...]]
+AT = START + 5 * SECOND
+
+
+@pytest.mark.parametrize("tell", [story, removed_story, paused_story, split_story])
+def test_verdict_always_fits_and_is_never_empty(tell: Tell) -> None:
+    facts = tell()
+    view, index = ClusterView(), 0
+    for at in range(START, facts[-1].at, 100 * MS):
+        if START + 2 * SECOND < at < KILLED - SECOND:
+            continue
+        stop = index
+        while stop < len(facts) and facts[stop].at <= at:
+            stop += 1
+        view, index = fold(view, facts[index:stop]), stop
+        said = verdict(view, at)
+        assert said.text
+        assert said.short
+        assert len(said.text) <= TEXT_MAX, said.text
+        assert len(said.short) <= SHORT_MAX, said.short
+        assert "\n" not in said.text
+        assert "  " not in said.text
+
+
+def test_within_returns_the_longest_form_that_fits() -> None:
+    said = StatusLine("a long sentence.", "good", "short")
+    assert said.within(20) == "a long sentence."
+    assert said.within(10) == "short"
+    assert said.within(4) == "sho…"
+
+
+def test_recovery_is_unaudited_until_writes_are_read_back() -> None:
+    before = view_at(KILLED + 10 * SECOND)
+    assert shown(verdict(before, KILLED + 10 * SECOND))[0] == "node-recovered/unaudited"
+
+
+def removed(teller: Teller, name: NodeId, at: int) -> None:
+    others = [n for n in teller.names if n not in (name, *teller.down)]
+    claim = teller.claim(name, MemberState.REMOVED, others[0])
+    teller.spread(at, claim, [(i, n, "") for i, n in enumerate(others)])
+
+
+def test_absent_node_is_named_and_the_verdict_is_not_good() -> None:
+    n3 = NodeId("n3")
+
+    def two(teller: Teller) -> None:
+        teller.kill(n3, AT)
+        removed(teller, n3, AT + SECOND)
+        teller.beat(AT + 1_250 * MS, AT + 4 * SECOND)
+        teller.kill(N4, AT + 4 * SECOND)
+        removed(teller, N4, AT + 5 * SECOND)
+        teller.beat(AT + 5_250 * MS, AT + 9 * SECOND)
+
+    facts = lively(two)
+    for at in range(AT + 2 * SECOND, AT + 40 * SECOND, SECOND):
+        said = verdict(fold(ClusterView(), [f for f in facts if f.at <= at]), min(at, facts[-1].at))
+        assert said.tone != "good", said.text
+        assert "n3" in said.text, said.text
+        assert "n3" in said.short, said.short
+    last = verdict(fold(ClusterView(), facts), facts[-1].at)
+    assert {"n3", "n4"} <= {*figures(last.text)}
+
+
+def test_recovery_message_expires() -> None:
+    ended = view_at(RECOVERED).incidents[-1].ended
+    view = view_at(ended + 9 * SECOND)
+    assert verdict(view, ended + 9 * SECOND).spans[0].finding.code == "node-recovered"
+    later = view_at(ended + 11 * SECOND)
+    assert shown(verdict(later, ended + 11 * SECOND))[0] == "nodes-agree"
+    n1 = view.nodes[NodeId("n1")]
+    news = replace(n1.beliefs[N4], since=ended + SECOND)
+    nodes = {**view.nodes, n1.name: replace(n1, beliefs={**n1.beliefs, N4: news})}
+    assert shown(verdict(replace(view, nodes=nodes), ended + 9 * SECOND))[0] == "nodes-agree"

@@ -1,0 +1,47 @@
+"""Full disks and link faults are read from fields, and from text only if an older node reports them."""
+
+from __future__ import annotations
+
+from random import Random
+
+from msgspec.structs import replace
+
+from cluster.facts import Fact, FaultInjected, PersistFailed, SnapshotTaken
+from cluster.inputs import SnapshotQuery
+from cluster.membership.members import NOBODY, NodeId
+from cluster.runtime.transport_faults import TransportFault, TransportFaults
+from tests.world import World
+from tui.fold.fold import fold
+from tui.status.state.legacy_findings import fault_amounts, has_full_disk
+from tui.view.model import ClusterView
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+OLD_TEXT = "the disk is full: free some space"  # verbatim
+
+
+def test_full_disk_is_read_from_its_field_if_the_node_sends_one() -> None:
+    fact = World(1).call("n1", SnapshotQuery())
+    assert isinstance(fact, Fact)
+    assert isinstance(fact.payload, SnapshotTaken)
+    assert fact.payload.disk_full is False
+    cases = (
+        ("any", True, True),
+        (OLD_TEXT, False, False),
+        (OLD_TEXT, None, True),
+        ("any", None, False),
+    )
+    for text, field, expected in cases:
+        snapshot = replace(fact.payload, trouble=text, disk_full=field)
+        for payload in (snapshot, PersistFailed(text, field)):
+            view = fold(ClusterView(), [replace(fact, payload=payload)])
+            assert has_full_disk(view.nodes[N1]) is expected
+
+
+def test_fault_amounts_are_the_same_from_fields_and_from_older_text() -> None:
+    faults = TransportFaults(Random(1))
+    faults.apply(TransportFault("delay", (N2,), "both", 0, 200))
+    faults.apply(TransportFault("loss", (), "both", 0.3, 0))
+    old_detail = "30% loss with everyone; 200 ms delay to n2"  # verbatim
+    for kind, expected in (("delay", ((N2, 200),)), ("loss", ((NOBODY, 30),))):
+        assert fault_amounts(FaultInjected(kind, N1, (), "", faults.amounts(kind))) == expected
+        assert fault_amounts(FaultInjected(kind, N1, (), old_detail)) == expected

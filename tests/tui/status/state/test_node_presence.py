@@ -1,0 +1,94 @@
+"""Tests that a running node is never reported as down during or after a network partition."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import cache
+
+import pytest
+
+from cluster.config import MS, SECOND
+from cluster.sim.interactive import START, ManualFault, Play, Setup, WatchSession
+from tests.tui.status.diagnoses import shown
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.panels.forecast import RECONNECTED, forecasts
+from tui.status.health.verdict import verdict
+from tui.status.state.agreement import agreement
+from tui.status.state.coverage import node_states
+from tui.view.model import ClusterView
+
+CUT, HEALED = START + 3 * SECOND, START + 9 * SECOND
+STEP = 50 * MS
+ABSENT = {
+    "still-gone", "node-gone-again", "several-failed/away", "failure-detection/dead-for-some",
+    "replicas-reduced/several-missing", "replicas-reduced/none-left", "member-away/dead", "member-away/gone",
+}  # fmt: skip
+"""Diagnoses that say that a node is not running."""
+CUTS = [("partition", "n1,n2"), ("isolate", "n2")]
+SEEDS = [9, pytest.param(7, marks=pytest.mark.slow)]
+
+
+@cache
+def views(verb: str, subject: str, seed: int) -> list[ClusterView]:
+    return list(played(verb, subject, "heal", seed))
+
+
+def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterView]:
+    """A cluster of five at each step, from its fault until all is well."""
+    session = WatchSession(Setup(seed, 5, rooms=0, answers_per_s=10.0))
+    view = ClusterView()
+    orders = {CUT: ManualFault(verb, subject), HEALED: ManualFault(back, subject)}
+    for at in range(CUT, HEALED + 3 * SECOND, STEP):
+        behind = True
+        while behind:
+            told = session.answer(Play(at, 10_000_000, 1))
+            view, behind = fold(view, told.facts), told.behind
+        if at in orders:
+            told = session.answer(orders[at])
+            assert not told.refused
+            view = fold(view, told.facts)
+        yield view
+
+
+@pytest.mark.parametrize(("verb", "subject"), CUTS)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_partition_is_reported_as_a_partition_throughout(
+    verb: str, subject: str, seed: int
+) -> None:
+    for view in views(verb, subject, seed):
+        now, line = view.at, verdict(view, view.at)
+        context = f"{(now - START) / SECOND:.1f} s: {line.whole}"
+        assert ABSENT.isdisjoint(shown(line)), context
+        lasts = CUT <= now < HEALED
+        assert bool(agreement(view, now).parted) == lasts, context
+        assert lasts or all(due.when != RECONNECTED for due in forecasts(Scene(view, now))), context
+        for name, state in node_states(view, now).items():
+            assert state.cut_off == (lasts and verb == "isolate" and name == "n2"), context
+            assert state.cut_off or state.word == "alive", context
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(("verb", "subject"), CUTS)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_no_forecast_describes_a_partition_as_a_death(verb: str, subject: str, seed: int) -> None:
+    death = re.compile(r"\b(gone|away|(is|are)( declared)? dead|leaves? the ring;|1 copy|no copy)")
+    for view in views(verb, subject, seed):
+        for due in forecasts(Scene(view, view.at)):
+            assert not death.search(due.text)
+            assert not (CUT <= view.at < HEALED and due.when == "now" and "kept for" in due.what)
+
+
+@pytest.mark.parametrize(("verb", "back"), [("kill", "start"), ("pause", "resume")])
+def test_stopped_node_is_reported_until_it_runs_again(verb: str, back: str) -> None:
+    for view in played(verb, "n2", back, 1):
+        unwell = {
+            name: state.word for name, state in node_states(view, view.at).items() if not state.well
+        }
+        if CUT < view.at < HEALED:
+            assert list(unwell) == ["n2"]
+            assert unwell["n2"] in ("gone", "paused", "suspect", "dead", "removed")
+        elif view.at > HEALED:
+            assert unwell in ({}, {"n2": "joining"}, {"n2": "starting"})
+            assert {"still-gone", "node-gone-again"}.isdisjoint(shown(verdict(view, view.at)))

@@ -1,0 +1,70 @@
+"""Partition health and key locations agree with the code that the nodes and the verdict use."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import RingConfig
+from cluster.store.ring import build_ring, partition_of
+from tests.tui.narrator import names, table
+from tests.tui.screens.ring_scenes import cluster_of, redis
+from tests.tui.story import KILLED, SECOND, removed_story, scene_at, split_story
+from tui.scene import Scene
+from tui.status.state.agreement import agreement
+from tui.status.state.coverage import common_ring, partitions_by_replica_count
+from tui.status.state.placement import Health, fallbacks, hash_tag, locate_key, ring_health
+
+
+def health_counts(scene: Scene) -> list[int]:
+    ring = common_ring(scene.view.nodes, scene.now)
+    assert ring is not None
+    partitions = ring_health(scene.view, ring, agreement(scene.view, scene.now)).partitions
+    return [partitions.count(level) for level in Health]
+
+
+def test_health_agrees_with_the_counts_of_the_verdict() -> None:
+    filling, split = (
+        scene_at(KILLED + 9_600_000, removed_story),
+        scene_at(KILLED + 5 * SECOND, split_story),
+    )
+    for scene in (cluster_of(5), cluster_of(7, "n2", "n3"), filling, split):
+        none, one, two, three = partitions_by_replica_count(
+            scene.view.nodes, agreement(scene.view, scene.now), scene.now
+        )
+        assert health_counts(scene) == [three, two, one + none]
+
+
+def test_slots_are_critical_without_their_master_and_degraded_without_a_replica() -> None:
+    assert health_counts(redis("r7002", "r7006")) == [86, 85, 85]
+
+
+def test_key_has_the_replicas_and_fallbacks_that_the_nodes_compute() -> None:
+    members = tuple(names(7))
+    ring, reported = build_ring(members, 64, 3, RingConfig().load_slack), table(members)
+    for key in ("cat", "quiz/room1", "käse"):
+        location = locate_key(reported, key)
+        assert location.partition == partition_of(key.encode(), 64)
+        ranking = (*location.replicas, *fallbacks(reported, location.partition))
+        assert ranking == ring.ranking(location.partition)
+
+
+@pytest.mark.parametrize(
+    ("key", "slot"), [("123456789", 0x31C3), ("foo", 12182), ("somekey", 11058), ("a{foo}b", 12182)]
+)
+def test_redis_key_has_the_slot_that_redis_documents(key: str, slot: int) -> None:
+    ring = common_ring(redis().view.nodes, redis().now)
+    assert ring is not None
+    assert locate_key(ring, key).slot == slot
+
+
+@pytest.mark.parametrize(
+    ("key", "hashed"),
+    [
+        ("foo{}{bar}", "foo{}{bar}"),
+        ("foo{{bar}}zap", "{bar"),
+        ("foo{bar}{zap}", "bar"),
+        ("a{b", "a{b"),
+    ],
+)
+def test_hash_tag_follows_the_redis_cluster_specification(key: str, hashed: str) -> None:
+    assert hash_tag(key) == hashed

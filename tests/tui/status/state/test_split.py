@@ -1,0 +1,160 @@
+"""Tests that figures during a split account for both sides."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.membership.members import MemberState, NodeId
+from tests.tui.status.diagnoses import figures
+from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
+from tui.scene import Scene
+from tui.screens.members import screen as matrix
+from tui.screens.node import screen as node
+from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, claims, forecasts
+from tui.screens.panels.stages import shown_incident
+from tui.screens.recovery import screen as recovery
+from tui.screens.recovery.chart import cut_off_with
+from tui.status.state.agreement import agreement
+from tui.status.state.coverage import common_ring, partitions_by_replica_count
+from tui.status.text.event_log import cut_off_text
+from tui.status.text.incident_text import summary
+from tui.view.format import duration
+from tui.view.model import ClusterView
+
+AT = KILLED + 5 * SECOND
+N1, N2, N3, N4, N5 = (NodeId(f"n{i}") for i in range(1, 6))
+
+
+def split() -> ClusterView:
+    return view_at(AT, split_story)
+
+
+def test_replicas_are_counted_on_the_side_that_has_most_of_them() -> None:
+    view = split()
+    judged, ring = agreement(view, AT), common_ring(view.nodes, AT)
+    assert ring is not None
+    left = {ring.members.index(N1), ring.members.index(N2)}
+    expected = [0] * 4
+    for owners in ring.owners:
+        here = sum(owner in left for owner in owners)
+        expected[max(here, len(owners) - here)] += 1
+    counts = partitions_by_replica_count(view.nodes, judged, AT)
+    assert counts == tuple(expected)
+    assert counts[1] == 0, "of three owners two are always together"
+
+
+def test_forecast_names_the_side_that_it_applies_to() -> None:
+    due = forecasts(Scene(split(), AT))
+    leaves = [figures(each.what) for each in due if each.left >= 0]
+    assert leaves == [["n3", "n4", "n5", "76", "n1", "n2"]], "two of five rebuild nothing"
+    assert due[-1].when == RECONNECTED
+
+
+def test_hints_for_the_other_side_wait_for_reconnection() -> None:
+    view = split()
+    rows = dict(view.nodes)
+    kept = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints
+    rows[N1] = replace(rows[N1], hints=kept)
+    due = forecasts(Scene(replace(view, nodes=rows), AT))
+    (kept_back,) = [each for each in due if figures(each.what)[:1] == ["n4"]]
+    assert kept_back.when == RECONNECTED
+
+
+@pytest.mark.wording
+def test_overview_and_matrix_report_the_same_split() -> None:
+    scene = Scene(split(), AT)
+    (claim,) = (c for c in claims(scene) if c.text == "Nodes agree on membership")
+    assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 3 | 2")
+    lines = "\n".join(matrix.paint(scene, 120, 36).lines())
+    assert "split: n3 n4 n5 | n1 n2" in lines
+
+
+def test_a_disagreement_names_all_that_are_cut_off() -> None:
+    assert {d.text for d in split().disagreements if not d.ended} == {cut_off_text([N1, N2])}
+
+
+@pytest.mark.wording
+def test_wording_of_nodes_that_are_cut_off() -> None:
+    assert [cut_off_text([N1, N2]), cut_off_text([N2])] == ["n1 n2 are cut off", "n2 is cut off"]
+
+
+@pytest.mark.wording
+def test_node_on_the_same_side_is_not_late_to_detect_a_death() -> None:
+    view = split()
+    for incident in view.incidents:
+        lines = recovery.paint(Scene(view, AT, selected=incident.subject), 120, 36).lines()
+        (row,) = (line for line in lines if line.startswith("│ 3 "))
+        assert re.search(r"n[12] is on the same side", row), row
+        assert "waiting" not in row
+        assert "late" not in row
+
+
+def test_forecast_without_a_split_names_no_side() -> None:
+    view = view_at(KILLED + 3_200 * MS)
+    judged = agreement(view, KILLED + 3_200 * MS)
+    assert not judged.sides
+    due = forecasts(Scene(view, KILLED + 3_200 * MS))
+    assert [figures(each.what)[0] for each in due if each.left >= 0] == ["n4"]
+
+
+def test_no_rebuild_is_forecast_while_most_nodes_are_down() -> None:
+    view = view_at(QUIET)
+    lost = {N1, N2, N3}
+    rows = {
+        name: replace(
+            row,
+            connected=name not in lost,
+            beliefs={
+                other: replace(held, state=MemberState.DEAD) if other in lost else held
+                for other, held in row.beliefs.items()
+            },
+        )
+        for name, row in view.nodes.items()
+    }
+    due = [each.when for each in forecasts(Scene(replace(view, nodes=rows), QUIET))]
+    assert due == [MOST_BACK]
+
+
+def test_node_on_the_same_side_is_not_late_after_the_heal() -> None:
+    view = split()
+    scene, incident = Scene(view, AT), view.incidents[0]
+    others = [other.subject for other in view.incidents[1:]]
+    over = replace(incident.stage("dead"), ended=AT, overtaken=True)
+    assert figures(cut_off_with(scene, incident, over)) == others[:1]
+    assert not cut_off_with(scene, incident, replace(over, overtaken=False))
+
+
+@pytest.mark.wording
+def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
+    first, second = split().incidents
+    over = replace(first.stage("dead"), ended=AT, overtaken=True)
+    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was on the same side"
+
+
+def test_news_that_crosses_after_the_heal_is_not_a_late_detection() -> None:
+    first, second = split().incidents
+    healed = AT + 30 * SECOND
+    dead = replace(first.stage("dead"), ended=healed, witness=second.subject)
+    stages = tuple(dead if stage.name == "dead" else stage for stage in first.stages)
+    over = replace(first, stages=stages, ended=healed)
+    assert figures(cut_off_with(Scene(split(), healed), over, dead)) == [second.subject]
+    assert duration(dead.began - first.began) in summary(over, healed)
+
+
+def test_the_incident_that_ended_last_represents_a_healed_split() -> None:
+    first, second = split().incidents
+    incidents = (replace(first, ended=AT), replace(second, ended=AT - SECOND))
+    assert shown_incident(Scene(replace(split(), incidents=incidents), AT)) == incidents[0]
+
+
+def test_the_node_screen_accounts_for_the_hints_of_every_target() -> None:
+    view = split()
+    (hint,) = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints
+    hints = tuple(replace(hint, target=target, count=111) for target in (N3, N4, N5))
+    view = replace(view, nodes={**view.nodes, N1: replace(view.nodes[N1], hints=hints)})
+    lines = node.paint(Scene(view, AT, selected=N1), 80, 24).lines()
+    assert "333" in lines[1]
+    assert "".join(lines[2:6]).count("111") == 3

@@ -1,0 +1,174 @@
+"""Tests of the story view options: topic filter, gossip overlay, vertical time axis and zoom."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tests.tui.picture import assert_known_roles
+from tests.tui.traced import death, looked, missed, put, text, view
+from tui.dashboard.selection import Selection, after_key
+from tui.draw.axis import CutTimeAxis
+from tui.keys import SCREENS
+from tui.names import Action
+from tui.scene import Scene
+from tui.screens.chrome import footer
+from tui.screens.messages.screen import lay_out_story, moment, paint
+from tui.status.stories.story import StoryTopic, build_story, concurrent_gossip, story_roots
+from tui.status.stories.story_selection import (
+    EMPTY_SELECTION,
+    ZOOM_LEAST,
+    ZOOMS,
+    StorySelection,
+    displayed_story,
+    select_adjacent_story,
+    toggle_story_filter,
+    undo_selection,
+    visible_step_range,
+    zoom_in,
+)
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.model import Simulated
+
+
+def test_key_filter_skips_stories_of_other_keys() -> None:
+    scene = put(0)
+    look = toggle_story_filter(scene.view, scene.now, scene.look)
+    assert look.only == StoryTopic("operation", "room:7/a1")
+    keys: set[str] = set()
+    for _ in range(12):
+        look = select_adjacent_story(scene.view, scene.now, look, -1)
+        assert look.story is not None
+        keys.add(look.story.key)
+    assert keys == {"room:7/a1"}
+    assert toggle_story_filter(scene.view, scene.now, look).only is None, (
+        "the same key shows all again"
+    )
+
+
+def test_node_filter_shows_only_its_suspicions() -> None:
+    scene = death()
+    look = toggle_story_filter(scene.view, scene.now, EMPTY_SELECTION)
+    assert look.only == StoryTopic("accusation", NodeId("n5"))
+    index = TraceIndex(scene.view.trace)
+    about = [
+        build_story(index, fact, scene.now) for fact in story_roots(index, scene.now, 40, look.only)
+    ]
+    assert about
+    assert {story.about for story in about} == {"n5"}
+    assert {story.subject for story in about} == {"accusation"}
+
+
+@pytest.mark.wording
+def test_filter_without_matches_explains_how_to_clear_it() -> None:
+    scene = looked(death(), only=StoryTopic("operation", "nobody/wrote/this"))
+    assert displayed_story(scene.view, scene.now, scene.look) is None
+    said = text(paint(scene, 80, 24))
+    assert "no story about nobody/wrote/this" in said
+    assert "Press f to show all stories" in said
+
+
+@pytest.mark.wording
+def test_only_drawn_gossip_is_counted() -> None:
+    scene = looked(death(), gossip=True, true_scale=True)
+    story = displayed_story(scene.view, scene.now, scene.look)
+    assert story is not None
+    near = concurrent_gossip(TraceIndex(scene.view.trace), story, scene.now)
+    assert near, "the nodes gossiped meanwhile"
+    picture = lay_out_story(scene, story, (0, 2), (120, 20))
+    assert isinstance(picture.axis, CutTimeAxis)
+    outside = [w for w in near if not picture.axis.covers(w.sent.hlc)]
+    assert outside, "some of it in what the axis leaves out"
+    said = text(paint(scene, 120, 36))
+    counted = int(said.split("dimmed: gossip ")[1].split()[0])
+    assert counted <= len(near) - len(outside)
+    assert "gossip 24" in text(paint(looked(scene, gossip=False), 120, 36)), (
+        "else it is counted as not drawn"
+    )
+
+
+def test_vertical_layout_has_one_ordered_row_per_time() -> None:
+    scene = looked(missed(), turned=True, true_scale=True)
+    story = scene.look.story
+    assert story is not None
+    picture = lay_out_story(scene, story, (0, 2), (120, 28))
+    rows = [picture.axis.column(moment(step)) for step in picture.steps]
+    assert rows == sorted(rows)
+    assert len(set(rows)) == len({moment(step) for step in picture.steps})
+    assert re.search(r"\+\d+\.\d \w", text(paint(scene, 120, 36)))
+
+
+def test_short_vertical_layout_includes_the_selected_step() -> None:
+    scene = looked(death(), turned=True)
+    story = displayed_story(scene.view, scene.now, scene.look)
+    assert story is not None
+    for step in story.steps:
+        near = looked(scene, story=story, step=step.id)
+        picture = lay_out_story(near, story, (0, 2), (80, 5))
+        assert step in picture.steps
+        assert picture.bottom <= 6
+
+
+def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
+    scene = missed()
+    look, story = scene.look, scene.look.story
+    assert story is not None
+    seen: list[int] = []
+    for _ in range(ZOOMS):
+        look = zoom_in(scene.view, scene.now, look)
+        first, after = visible_step_range(story, look)
+        assert (
+            first <= [step.id for step in story.steps].index(scene.look.step or story.root) < after
+        )
+        seen.append(after - first)
+        if not look.zoom:
+            break
+    assert look.zoom == 0
+    assert seen[0] < len(story.steps) == seen[-1]
+    assert seen[0] >= ZOOM_LEAST
+
+
+def test_escape_clears_the_story_then_the_filter_then_leaves_the_screen() -> None:
+    scene = missed()
+    selection = Selection(screen="flow", look=scene.look)
+    selection = after_key(selection, "only", scene.view, scene.now)
+    selection = after_key(selection, "back", scene.view, scene.now)
+    assert selection.look.story is None
+    assert selection.look.only is not None
+    selection = after_key(selection, "back", scene.view, scene.now)
+    assert selection.look == EMPTY_SELECTION
+    assert selection.screen == "flow"
+    assert undo_selection(selection.look) is None
+    assert after_key(selection, "back", scene.view, scene.now).screen == "home"
+
+
+KEYS: list[Action] = ["only", "gossip", "turn", "zoom", "next_node", "right", "older", "back"]
+
+
+@given(st.lists(st.sampled_from(KEYS), max_size=12), st.integers(40, 140), st.integers(12, 40))
+def test_story_paints_after_any_keys_at_any_size(
+    pressed: list[Action], width: int, height: int
+) -> None:
+    seen, now = view()
+    selection = Selection(screen="flow", look=StorySelection())
+    for action in pressed:
+        selection = replace(after_key(selection, action, seen, now), screen="flow")
+    scene = Scene(seen, now, own=True, look=selection.look)
+    assert_known_roles(paint(scene, width, height))
+
+
+@pytest.mark.slow
+def test_footer_keeps_help_and_quit_in_a_simulation() -> None:
+    world = Simulated(7, 1.0, 1.0)
+    for screen in SCREENS:
+        for width in (80, 100, 116, 120):
+            for frozen in (False, True):
+                scene = replace(death(), simulated=world, frozen=frozen)
+                said = "".join(part for part, _, _ in footer(scene, screen, width))
+                assert len(said) <= width
+                assert re.search(r"\? \w+  q \w+$", said), (screen, width, said)

@@ -1,0 +1,167 @@
+"""The stories that the dashboard keeps and plays, and the shortcuts of the Messages tab."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.facts import HintStored
+from tests.tui.story import KILLED, split_story, view_at
+from tests.tui.traced import KEY, death, put, told, view
+from tui.fold.fold import fold
+from tui.names import Action
+from tui.status.stories.sequence import sequence_of
+from tui.status.stories.story import operation_kind
+from tui.status.stories.story_list import SPLIT, entry_id, story_entries
+from tui.status.stories.story_playback import NO_STORIES, PLAY_US, refresh_stories, rows_played
+from tui.status.stories.story_selection import (
+    EMPTY_SELECTION,
+    ROW_TARGET,
+    STORY_TARGET,
+    StorySelection,
+    after_story_click,
+    after_story_key,
+    displayed_story,
+    keep_stories,
+    selected_row,
+)
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.model import ClusterView, TimelineMark
+from tui.view.trace import Trace
+
+
+def press(look: StorySelection, *actions: Action) -> StorySelection:
+    for action in actions:
+        after = after_story_key(look, action, *view())
+        assert after is not None
+        look = after
+    return look
+
+
+def before_the_failure() -> tuple[ClusterView, int]:
+    read = put(1).look.story
+    assert read is not None
+    now = read.began + 900_000
+    return fold(ClusterView(), [fact for fact in told()[0] if fact.at <= now]), now
+
+
+def test_own_operations_and_the_failure_outlive_the_trace() -> None:
+    seen, now = view()
+    kept = refresh_stories(NO_STORIES, seen, now, KEY.decode())
+    later = refresh_stories(kept, replace(seen, trace=Trace()), now + 60 * SECOND, KEY.decode())
+    assert [operation_kind(story) for story in later.yours] == ["get", "put"]
+    assert later.detection is not None
+    assert later.first_hint is not None
+    hints = [
+        s.fact.payload for s in later.first_hint.steps if isinstance(s.fact.payload, HintStored)
+    ]
+    assert [hint.target for hint in hints] == [later.detection.about]
+
+
+def test_story_plays_to_its_end_after_the_trace_has_dropped_it() -> None:
+    seen, now = before_the_failure()
+    seen = replace(seen, marks=())
+    kept = refresh_stories(replace(NO_STORIES, at=now - SECOND), seen, now, "")
+    assert kept.playing is not None
+    assert operation_kind(kept.playing) == "put"
+    expired = replace(seen, trace=Trace())
+    assert refresh_stories(kept, expired, now + PLAY_US - 1, "").playing is kept.playing
+    assert refresh_stories(kept, expired, now + 2 * PLAY_US, "").playing is None
+
+
+def test_facts_that_arrive_while_the_clock_stands_still_are_found() -> None:
+    seen, now = view()
+    empty = refresh_stories(NO_STORIES, ClusterView(), now, "")
+    assert empty.playing is None
+    kept = refresh_stories(empty, seen, now, "")
+    assert kept.playing is not None
+    assert kept.detection is not None
+
+
+def test_fast_simulation_plays_a_story_in_the_same_real_time() -> None:
+    seen, now = before_the_failure()
+    start = replace(NO_STORIES, at=now - SECOND)
+    for speed in (1, 10):
+        kept = refresh_stories(start, seen, now, "", speed)
+        assert rows_played(kept, now + 2 * SECOND * speed) == 4
+
+
+def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
+    seen, now = before_the_failure()
+    seen = replace(seen, marks=())
+    kept = refresh_stories(NO_STORIES, seen, now, KEY.decode())
+    assert kept.playing is kept.yours[-1]
+    failed = replace(seen, marks=(TimelineMark(now, "n3 killed", "fault"),), trace=Trace())
+    assert refresh_stories(kept, failed, now + 2 * SECOND, KEY.decode()).playing is None
+
+
+def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
+    look = keep_stories(EMPTY_SELECTION, *view(), KEY.decode())
+    seen, now = before_the_failure()
+    look = keep_stories(look, seen, now, KEY.decode())
+    entries = story_entries(TraceIndex(seen.trace), look.kept, now, None)
+    stories = [
+        displayed_story(seen, now, look),
+        look.kept.playing,
+        *(e.story for e in entries if e.story),
+    ]
+    assert all(story is not None and story.began <= now for story in stories)
+
+
+def test_down_visits_every_row_and_holds_the_story() -> None:
+    look = put(0).look
+    assert look.story is not None
+    diagram = sequence_of(look.story, view()[0])
+    visited = [selected_row(diagram, look := press(look, "next_node")) for _ in diagram.rows]
+    assert visited == list(range(len(diagram.rows)))
+    assert displayed_story(ClusterView(), view()[1] + 60 * SECOND, look) == put(0).look.story
+
+
+def test_right_visits_each_group_of_the_list_and_returns() -> None:
+    look = keep_stories(EMPTY_SELECTION, *view(), "")
+    visited: list[str] = []
+    while not visited or visited[-1] != "detection":
+        look = press(look, "right")
+        assert look.story is not None
+        visited.append(entry_id(look.story, look.kept))
+        assert len(visited) == len(set(visited))
+    assert {"hint", "write", "read", "ping"} <= set(visited)
+
+
+def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
+    looks = [death().look]
+    while len(looks) == 1 or looks[-1].true_scale:
+        looks.append(press(looks[-1], "zoom"))
+    assert [look.zoom for look in looks[1:-1]] == list(range(len(looks) - 2))
+    back = press(looks[2], "back")
+    assert (back.true_scale, back.story) == (False, looks[1].story)
+
+
+def test_clicks_select_a_story_and_a_step() -> None:
+    seen, now = view()
+    look = after_story_click(
+        keep_stories(EMPTY_SELECTION, seen, now, ""), f"{STORY_TARGET}read", seen
+    )
+    assert look is not None
+    assert look.story is not None
+    assert operation_kind(look.story) == "get"
+    clicked = after_story_click(look, f"{ROW_TARGET}2", seen)
+    assert clicked is not None
+    assert selected_row(sequence_of(look.story, seen), clicked) == 2
+    assert after_story_click(look, "n1", seen) is None
+
+
+def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_split() -> None:
+    now = split_story()[-1].at
+    earlier = refresh_stories(NO_STORIES, *view(), "")
+    assert earlier.detection is not None
+    assert not earlier.split_at
+    kept = replace(earlier, at=KILLED)
+    subjects: set[str] = set()
+    for at in range(KILLED + 2 * SECOND, now, SECOND):
+        kept = refresh_stories(kept, view_at(at, split_story), at, "")
+        if kept.split_at and kept.detection is not None:
+            subjects.add(kept.detection.about)
+    assert len(subjects) == 1
+    entries = story_entries(TraceIndex(Trace()), kept, now, None)
+    assert [entry.group for entry in entries if entry.id == "detection"] == [SPLIT]

@@ -1,0 +1,91 @@
+"""Merging the lines of the event log by their structured fields."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.membership.members import NodeId
+from tui.status.text.event_rows import HIGHLIGHT_US, MERGE_US, highlights, merge_lines
+from tui.view.model import LAB, EventLine
+
+NODES = [NodeId(f"n{number}") for number in range(1, 6)]
+
+
+def line(at: int, node: str, kind: str, subject: str = "", amount: int = 0) -> EventLine:
+    """Return a line whose text is unique, so that only its fields can merge it."""
+    return EventLine(
+        at, NodeId(node), f"text {at}", "plain", kind=kind, subject=NodeId(subject), amount=amount
+    )
+
+
+def sizes(*lines: EventLine) -> list[int]:
+    return [len(row.lines) for row in merge_lines(lines, NODES)]
+
+
+def test_reports_of_one_event_merge_within_the_time_limit() -> None:
+    first, second = line(0, "n1", "dead", "n3"), line(MERGE_US, "n2", "dead", "n3")
+    assert sizes(first, second, line(MERGE_US + 1, "n4", "dead", "n3")) == [2, 1]
+
+
+def test_other_subjects_kinds_and_figures_stay_apart() -> None:
+    assert sizes(line(0, "n1", "dead", "n3"), line(1, "n2", "dead", "n4")) == [1, 1]
+    assert sizes(line(0, "n1", "dead", "n3"), line(1, "n2", "suspect", "n3")) == [1, 1]
+    assert sizes(line(0, "n1", "ring", amount=4), line(1, "n2", "ring", amount=5)) == [1, 1]
+
+
+@pytest.mark.parametrize(
+    "between", [line(1, LAB, "fault.end.kill", "n3"), line(1, "n1", "alive", "n3")]
+)
+def test_a_fault_or_a_refutation_ends_a_group(between: EventLine) -> None:
+    assert sizes(line(0, "n1", "suspect", "n3"), between, line(2, "n2", "suspect", "n3")) == [
+        1,
+        1,
+        1,
+    ]
+
+
+@pytest.mark.wording
+def test_each_side_of_a_split_gets_one_row() -> None:
+    pairs = [(a, b) for a in NODES for b in NODES if (a in NODES[:2]) != (b in NODES[:2])]
+    lines = [line(at, node, "dead", subject) for at, (node, subject) in enumerate(pairs)]
+    assert [row.texts[0] for row in merge_lines(lines, NODES)] == [
+        "n1 and n2 declared n3, n4 and n5 dead",
+        "n3, n4 and n5 declared n1 and n2 dead",
+    ]
+
+
+@pytest.mark.wording
+def test_all_is_used_only_if_every_other_node_reported() -> None:
+    nodes = [NodeId(f"n{number}") for number in range(13)]
+    lines = [line(at, node, "dead", "n0") for at, node in enumerate(nodes[1:])]
+    assert merge_lines(lines, nodes)[0].texts == ("All 12 declared n0 dead",)
+    assert merge_lines(lines[1:], nodes)[0].texts == ("11 nodes declared n0 dead",)
+
+
+def test_lines_of_old_recordings_stay_unmerged() -> None:
+    lines = [EventLine(0, node, "n3 is dead", "bad") for node in NODES[:2]]
+    assert [row.texts for row in merge_lines(lines, NODES)] == [
+        ("n1: n3 is dead",),
+        ("n2: n3 is dead",),
+    ]
+
+
+def test_an_important_row_displaces_newer_rows_only_while_it_is_recent() -> None:
+    dead = line(0, "n1", "dead", "n3")
+    for at, kind in ((HIGHLIGHT_US, "dead"), (HIGHLIGHT_US + 1, "probe")):
+        rows = merge_lines([dead, line(at, "n1", "probe", "n2")], NODES)
+        assert [row.kind for row in highlights(rows, 1)] == [kind]
+
+
+@pytest.mark.wording
+def test_a_count_of_sampled_nodes_says_so() -> None:
+    nodes = [NodeId(f"n{number}") for number in range(1000)]
+    lines = [line(at, name, "node.start") for at, name in enumerate(nodes[:32])]
+    assert merge_lines(lines, nodes, sampled=True)[0].texts == ("32 sampled nodes started",)
+
+
+@pytest.mark.wording
+def test_confirmations_have_a_variant_for_a_narrow_panel() -> None:
+    lines = [line(number, f"n{number}", "confirmed", "n3") for number in range(4, 36)]
+    (row,) = merge_lines(lines, NODES, sampled=True)
+    assert row.texts[-1] == "Suspicion of n3 confirmed"

@@ -1,0 +1,102 @@
+"""Tests that reported durations and hint counts stay consistent when faults overlap."""
+
+from __future__ import annotations
+
+import re
+from random import Random
+
+import pytest
+
+from cluster.analysis.incident_stages import Incident
+from cluster.config import MS, SECOND
+from cluster.facts import HintsDelivered
+from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession
+from cluster.sim.simulator import START
+from tests.tui.status.diagnoses import diagnosis, figures
+from tui.fold.fold import fold
+from tui.status.health.verdict import verdict
+from tui.status.text.incident_text import summary
+from tui.view.format import StatusLine, duration
+from tui.view.model import ClusterView
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
+    """Up to three nodes have a fault at once, and each node has at most one."""
+    rng = Random(seed)
+    session = WatchSession(Setup(seed, 5 + seed % 3, lasting_us=90 * SECOND, answers_per_s=10))
+    view, at, then = ClusterView(), START, START + 7 * SECOND
+    hurt: dict[str, tuple[str, int]] = {}
+    delivered: list[tuple[int, HintsDelivered]] = []
+    checked = 0
+    while at < START + 35 * SECOND:
+        at += 250 * MS
+        behind = True
+        while behind:
+            answer = session.answer(Play(at, 10_000_000))
+            view, behind = fold(view, answer.facts), answer.behind
+            delivered += [
+                (f.at, f.payload) for f in answer.facts if isinstance(f.payload, HintsDelivered)
+            ]
+        if at >= then and len(hurt) < 2 + seed % 2:
+            well = sorted(
+                {f"n{i}" for i in range(1, 6 + seed % 3)} - hurt.keys() - _recovering(view)
+            )
+            name, kind = rng.choice(well), rng.choice(("kill", "pause", "isolate"))
+            answer = session.answer(ManualFault(kind, name))
+            view, then = fold(view, answer.facts), at + rng.randint(4, 30) * 250 * MS
+            hurt[name] = kind, at
+        elif at >= then:
+            for name, (kind, _) in hurt.items():
+                ends = {"kill": "start", "pause": "resume", "isolate": "heal"}
+                subject = "" if kind == "isolate" else name
+                view = fold(view, session.answer(ManualFault(ends[kind], subject)).facts)
+            hurt, then = {}, at + 12 * SECOND
+        checked += _check_ages(verdict(view, at), hurt, at)
+        for incident in (i for i in view.incidents if i.fault):
+            _check_counts(incident, delivered, at)
+    assert checked > 10
+
+
+def _check_ages(line: StatusLine, hurt: dict[str, tuple[str, int]], now: int) -> int:
+    """Check that the ages in a verdict count from the faults, and return how many there were."""
+    ages: list[tuple[str, int]] = []
+    cuts = [since for kind, since in hurt.values() if kind == "isolate"]
+    for start, end, finding in line.spans:
+        text = line.whole[start:end].partition(";")[0]  # nodes that are back follow the semicolon
+        if (
+            finding.code in ("node-failed", "node-dead")
+            or diagnosis(finding) == "several-failed/away"
+        ):
+            named = re.findall(r"(n\d)[^\d,]+(\d[\d.]* \w+)", text)
+            ages += [(age, hurt[name][1]) for name, age in named if name in hurt]
+        elif finding.code == "split-sides" and cuts:
+            ages += [(age, min(cuts)) for age in re.findall(r" (\d[\d.]* \w+):", text)]
+    assert [age for age, _ in ages] == [duration(now - since) for _, since in ages], line.text
+    return len(ages)
+
+
+def _check_counts(
+    incident: Incident, delivered: list[tuple[int, HintsDelivered]], now: int
+) -> None:
+    """Check that the hint counts of the incident and its summary match the delivered hints."""
+    until = incident.ended or now
+    told = sum(
+        payload.delivered
+        for at, payload in delivered
+        if payload.target == incident.subject and incident.began < at <= until
+    )
+    kept, given = incident.stage("hints").count, incident.stage("returned").count
+    said = summary(incident, now)
+    assert given == told, said
+    if not incident.ended or not incident.returned or incident.interrupted or incident.false_alarm:
+        return
+    assert incident.removed or given == kept, said
+    counts = [figure for figure in figures(said) if "." not in figure]
+    assert counts == [
+        f"{count:,}" for count in (kept if incident.removed else 0, given) if count
+    ], said
+
+
+def _recovering(view: ClusterView) -> set[str]:
+    return {incident.subject for incident in view.incidents if not incident.ended}

@@ -1,0 +1,1 @@
+"""The subcommands of `masterless`, grouped into modules by topic."""

@@ -1,0 +1,289 @@
+"""The `compare` and `pair` commands.
+
+`compare` runs several architectures under the same faults and workload, and exits with status 1 if
+one of them violates its guarantees. `pair` runs an experiment that compares a design mistake with
+its fix, and exits with status 1 if an expected result isn't confirmed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import shutil
+import sys
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from cluster.experiments import PAIR_NAMES
+from tui.cli.argument_types import seconds, writable_file
+from tui.cli.commands.sim import jobs
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.interrupts import interrupt_on_termination
+from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES
+from tui.cli.output import show, warn
+from tui.cli.parser import Commands, Parser, run_async
+from tui.cli.progress import ProgressBar
+
+if TYPE_CHECKING:
+    from cluster.config import ArchitectureName
+    from cluster.experiments.compare_record import Comparison, ScheduleName
+    from cluster.experiments.pair_record import PairRecord
+
+
+SCHEDULES: Final = ("kill-one", "kill-master", "pause-master", "split-2-3", "grow-5-to-6", "churn")
+"""Copy of the schedule names in `cluster.experiments.compare_record`, which is too slow to import
+for `--help`.
+"""
+SEED: Final = 1
+"""Default seed. It is fixed so that a presentation shows the same results every time."""
+JOBS: Final = 2
+DEFAULT_WIDTH: Final = 118
+"""Output width in columns when standard output is not a terminal."""
+COMPARE_EPILOG: Final = """\
+Simulated results are deterministic for a given schedule, seed and duration. The exit status is 1 if the
+majority or masterless architecture loses an acknowledged write or violates another guarantee.
+"""
+
+
+_SEED_HELP: Final = f"Random seed of the simulation (default: {SEED})"
+
+
+def add(words: Commands) -> None:
+    command = words.add(
+        "compare", compare, "Compare five cluster architectures under the same faults and workload"
+    )
+    command.epilog = COMPARE_EPILOG
+    add = command.add_argument
+    add(
+        "--faults",
+        choices=SCHEDULES,
+        metavar="NAME",
+        help=f"Fault schedule to run: {', '.join(SCHEDULES)} (default: all)",
+    )
+    add(
+        "--architecture",
+        nargs="+",
+        choices=ARCHITECTURES,
+        default=ARCHITECTURES,
+        metavar="NAME",
+        help=f"Architectures to compare: {', '.join(ARCHITECTURES)} (default: all)",
+    )
+    add("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    add(
+        "--for",
+        type=seconds,
+        dest="lasting",
+        metavar="SECONDS",
+        help="Duration of the client workload in seconds, at least 14 (default: 18, or 32 for the churn schedule)",
+    )
+    add(
+        "--jobs",
+        type=jobs,
+        default=JOBS,
+        metavar="N",
+        help=f"Number of simulations to run in parallel (default: {JOBS})",
+    )
+    add(
+        "--real",
+        action="store_true",
+        help="Use real node processes instead of the simulator, and run the schedules one at a time",
+    )
+    add("--json", action="store_true", help=JSON_HELP)
+    _add_export(command)
+
+
+def _add_export(command: Parser) -> None:
+    command.add_argument(
+        "--export",
+        type=_export_file,
+        metavar="FILE",
+        help="Also save the results as an image (.svg) or a web page (.html)",
+    )
+    command.add_argument(
+        "--theme",
+        choices=THEMES,
+        metavar="NAME",
+        help=f"Colour theme for --export: {', '.join(THEMES)} (default: dark)",
+    )
+
+
+def _export_file(text: str) -> str:
+    if not text.lower().endswith((".svg", ".html")):
+        raise argparse.ArgumentTypeError(
+            f"unsupported file type {text!r}: the file name must end in .svg or .html"
+        )
+    return writable_file(text)
+
+
+def _check_theme_option(args: argparse.Namespace) -> None:
+    if args.export is None and args.theme is not None:
+        raise CommandError("--theme requires --export FILE", EXIT_USAGE)
+
+
+def compare(args: argparse.Namespace) -> int:
+    _check_theme_option(args)
+    schedules: tuple[ScheduleName, ...] = (args.faults,) if args.faults else SCHEDULES
+    names: list[ArchitectureName] = [a for a in ARCHITECTURES if a in args.architecture]
+    request = _ComparisonRequest(schedules, names, args.seed, _lasting_us(args))
+    output = _ComparisonOutput(ProgressBar("s" if args.real else "worlds"), json=args.json)
+    try:
+        if args.real:
+            run_async(_run_on_processes(request, output))
+        else:
+            _run_simulated(request, output, args.jobs)
+    finally:
+        output.bar.clear()
+    if args.export is not None:
+        from tui.cli.commands.picture_export import export_comparisons
+
+        export_comparisons(output.found, args)
+    return output.end()
+
+
+class _ComparisonRequest(NamedTuple):
+    schedules: tuple[ScheduleName, ...]
+    names: list[ArchitectureName]
+    seed: int
+    lasting_us: int
+
+
+def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs: int) -> None:
+    from cluster.experiments.compare import compare_all
+    from cluster.sim.workers import WorkerDiedError
+
+    schedules, names, seed, lasting_us = request
+    try:
+        for comparison in compare_all(schedules, seed, names, output.bar.show, lasting_us, jobs):
+            output.add(comparison)
+    except WorkerDiedError as error:
+        output.bar.clear()
+        message = "a simulation worker crashed; see its error above"
+        raise CommandError(message, EXIT_FAILURE) from error
+
+
+async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutput) -> int:
+    from contextlib import aclosing
+
+    from cluster.experiments.compare_real import compare_real
+    from cluster.lab.lab_facts import LabError
+
+    interrupt_on_termination()
+    schedules, names, seed, lasting_us = request
+    rows = compare_real(schedules, seed, names, output.bar.show, lasting_us)
+    try:
+        async with aclosing(rows):
+            async for comparison in rows:
+                output.add(comparison)
+    except LabError as error:
+        output.bar.clear()
+        raise CommandError(str(error), EXIT_FAILURE) from error
+    return EXIT_OK
+
+
+class _ComparisonOutput:
+    """Prints each comparison as soon as it completes, and a summary at the end."""
+
+    def __init__(self, bar: ProgressBar, *, json: bool) -> None:
+        self.bar = bar
+        self._json = json
+        self.found: list[Comparison] = []
+
+    def add(self, found: Comparison) -> None:
+        from tui.cli.text.compare_text import comparison_text
+
+        self.bar.clear()
+        if not self._json:
+            show("\n".join([*([""] if self.found else []), *comparison_text(found, self._width())]))
+        self.found.append(found)
+
+    def _width(self) -> int:
+        columns = shutil.get_terminal_size((DEFAULT_WIDTH, 36)).columns
+        return columns if sys.stdout.isatty() else DEFAULT_WIDTH
+
+    def end(self) -> int:
+        """Print the legend or the JSON document, report any violations and return the exit status."""
+        from tui.cli.text.compare_text import document, legend
+
+        report = document(self.found)
+        show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
+        for message in report["broken"]:
+            warn(f"guarantee violated: {message}")
+        return EXIT_OK if report["fine"] else EXIT_FAILURE
+
+
+def _lasting_us(args: argparse.Namespace) -> int:
+    """Return the value of `--for` in microseconds. Without the option, return 0, which selects each
+    fault schedule's default duration.
+    """
+    from cluster.experiments.compare_schedules import plan
+
+    lasting_us = int((args.lasting or 0) * 1_000_000)
+    try:
+        plan("kill-one", args.seed, lasting_us)
+    except ValueError as error:
+        raise CommandError(str(error), EXIT_USAGE) from error
+    return lasting_us
+
+
+ALL_PAIRS: Final = "all"
+PAIR_EPILOG: Final = """\
+Each experiment runs the real node code in the simulator, so the same seed always produces the same results.
+The exit status is 1 if the measurements do not confirm an expected result.
+"""
+
+
+def add_pair(words: Commands) -> None:
+    command = words.add(
+        "pair", pair, "Run an experiment that compares a design mistake with its fix"
+    )
+    command.epilog = PAIR_EPILOG
+    names = ", ".join(PAIR_NAMES)
+    command.add_argument(
+        "name",
+        nargs="?",
+        choices=(*PAIR_NAMES, ALL_PAIRS),
+        metavar="NAME",
+        help=f"Experiment to run: {names}, or {ALL_PAIRS} (default: list the experiments)",
+    )
+    command.add_argument("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    command.add_argument("--json", action="store_true", help=JSON_HELP)
+    _add_export(command)
+
+
+def seed(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= 12):
+        raise argparse.ArgumentTypeError(f"invalid seed {text!r}: must be a non-negative integer")
+    return int(text)
+
+
+def pair(args: argparse.Namespace) -> int:
+    from cluster.experiments.pair_record import PAIRS, play
+    from cluster.sim.cluster import NotReachedError
+    from cluster.sim.workers import reduce_gc_frequency
+    from tui.cli.commands.sim_check import TrialOutput
+    from tui.cli.text.compare_text import pair_document, pair_list_text, pair_text
+
+    _check_theme_option(args)
+    if args.name is None and args.export is not None:
+        raise CommandError("--export requires the name of an experiment, or 'all'", EXIT_USAGE)
+    if args.name is None:
+        rows = list(PAIRS.values())
+        entries = [{"name": p.name, "number": p.number, "dont": p.dont, "do": p.do} for p in rows]
+        return show(json.dumps({"pairs": entries}, indent=2) if args.json else pair_list_text(rows))
+    reduce_gc_frequency()
+    output = TrialOutput(json=args.json, prog=args.prog)
+    records: list[PairRecord] = []
+    for name in PAIR_NAMES if args.name == ALL_PAIRS else (args.name,):
+        try:
+            record = play(name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}"))
+        except NotReachedError as error:
+            message = f"experiment {name} failed to run with seed {args.seed}: {error}"
+            raise CommandError(message, EXIT_FAILURE) from error
+        if not args.json:
+            output.say(*([""] if records else []), *pair_text(record))
+        records.append(record)
+    if args.export is not None:
+        from tui.cli.commands.picture_export import export_pairs
+
+        export_pairs(records, args)
+    output.document(pair_document(records))
+    return EXIT_OK if all(record.passed for record in records) else EXIT_FAILURE

@@ -1,0 +1,185 @@
+"""The `flow` command, which shows, starts and stops pipelines."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any, Final
+
+from cluster.input_limits import parse_json
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
+from tui.cli.http_requests import FailoverAddresses, request_sender, send_command, send_request
+from tui.cli.options import add_address
+from tui.cli.output import say, show, stream, warn
+from tui.cli.parser import Commands, wait_a_second
+
+MODES: Final = ("unbounded", "shed", "demand")
+FLOW_EPILOG: Final = """\
+For example, `flow 7500 start quiz --on n1 n2 n3` starts a pipeline with a producer of 1,000 items per second
+on n1, a stage that takes 5 ms per item on n2, and a fast consumer on n3. Each additional node adds an
+intermediate stage. To define any other pipeline, POST it to /flows as JSON. The exit status is 1 if a
+pipeline is stalled because one of its nodes is not responding.
+"""
+
+
+def add(words: Commands) -> None:
+    command = words.add("flow", flow, "Show, start or stop stream-processing pipelines")
+    command.epilog = FLOW_EPILOG
+    add_address(command, json=True)
+    command.add_argument(
+        "act",
+        nargs="?",
+        choices=("start", "stop"),
+        help="Start or stop a pipeline (default: show all pipelines)",
+    )
+    command.add_argument(
+        "name", nargs="?", metavar="NAME", help="Name of the pipeline to start or stop"
+    )
+    command.add_argument(
+        "--watch", action="store_true", help="Print the pipelines' statistics every second"
+    )
+    add = command.add_argument_group("options for start").add_argument
+    add(
+        "--mode",
+        "--way",
+        dest="way",
+        choices=MODES,
+        default="demand",
+        help="Overload strategy: 'unbounded' queues every item, 'shed' drops items when a queue is full, and 'demand' applies backpressure (default: demand)",
+    )
+    add(
+        "--on",
+        nargs="+",
+        metavar="NODE",
+        help="Nodes that run the stages, in order from producer to consumer",
+    )
+    for option, default, text in (
+        ("--rate", 1_000, "Number of items that the producer generates per second (default: 1000)"),
+        (
+            "--cost-ms",
+            5,
+            "Processing time per item in each intermediate stage, in milliseconds (default: 5)",
+        ),
+        (
+            "--limit",
+            0,
+            "Rate limit of each intermediate stage, in items per second (default: 0, no limit)",
+        ),
+        (
+            "--max-demand",
+            1_000,
+            "Maximum number of items that a stage can have requested or queued (default: 1000)",
+        ),
+        ("--queue-max", 1_000, "Maximum queue length of a stage in shed mode (default: 1000)"),
+    ):
+        add(option, type=int, default=default, metavar="N", help=text)
+    add(
+        "--for",
+        "--lasting-s",
+        dest="lasting_s",
+        type=int,
+        default=0,
+        metavar="SECONDS",
+        help="Stop producing items after this many seconds (default: 0, run until stopped)",
+    )
+    add(
+        "--worker",
+        default="",
+        metavar="NAME",
+        help="Name of a worker that the intermediate stages share with other stages on the same node (default: one worker per stage)",
+    )
+
+
+def flow(args: argparse.Namespace) -> int:
+    if args.act:
+        return _start_or_stop(args)
+    from cluster.runtime.clock import now
+    from tui.cli.text.flow_text import PipelineWatch, stalled_pipelines
+    from tui.cli.text.status_text import to_json
+
+    history = PipelineWatch()
+    addresses = FailoverAddresses(args.address)
+    pipelines = _fetch_pipelines(args.address)
+    while True:
+        if isinstance(pipelines, CommandError):
+            warn(str(pipelines))
+        else:
+            show(
+                to_json(pipelines) if args.json else history.text(pipelines, now()), more=args.watch
+            )
+            if not args.watch:
+                return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK
+        wait_a_second()
+        pipelines = addresses.poll(lambda at: _refresh_and_fetch(addresses, at))
+        if not args.json:
+            stream("")
+
+
+def _start_or_stop(args: argparse.Namespace) -> int:
+    from urllib.parse import quote
+
+    if not args.name:
+        raise CommandError(f"{args.act} requires the name of a pipeline", EXIT_USAGE)
+    if args.act == "stop":
+        from tui.cli.text.flow_text import queued_items
+        from tui.view.format import counted
+
+        queued = queued_items(_fetch_pipelines(args.address), args.name)
+        send_command(args.address, "DELETE", "/flows/" + quote(args.name, safe=""))
+        discarded = f" and discarded about {counted(queued, 'queued item')}"
+        say(f"Stopped pipeline {args.name}{discarded if queued else ''}.")
+        return EXIT_OK
+    if not args.on or len(args.on) < 2:
+        raise CommandError(
+            "starting a pipeline requires at least two nodes, for example --on n1 n2", EXIT_USAGE
+        )
+    send_command(args.address, "POST", "/flows", pipeline_request(args))
+    say(
+        f"Started pipeline {args.name}. To monitor it, run: {args.prog} flow {args.address} --watch"
+    )
+    return EXIT_OK
+
+
+def pipeline_request(args: argparse.Namespace) -> dict[str, object]:
+    """Build the request body for `POST /flows` from the command-line options."""
+    first, *inner, last = args.on
+    cost = {"cost_us": args.cost_ms * 1_000, "limit_per_s": args.limit, "worker": args.worker}
+    relays = [
+        {"name": f"work{number}", "kind": "relay", "node": node, **cost}
+        for number, node in enumerate(inner, 1)
+    ]
+    sink: dict[str, object] = {"name": "sink", "kind": "consumer", "node": last}
+    return {
+        "name": args.name,
+        "way": args.way,
+        "stages": [
+            {"name": "source", "kind": "producer", "node": first, "rate_per_s": args.rate},
+            *relays,
+            sink if relays else {**sink, **cost},
+        ],
+        "max_demand": args.max_demand,
+        "queue_max": args.queue_max,
+        "lasting_us": args.lasting_s * 1_000_000,
+    }
+
+
+def _refresh_and_fetch(addresses: FailoverAddresses, address: str) -> dict[str, Any]:
+    from tui.cli.cluster_queries import fetch_peer_addresses
+
+    addresses.add(fetch_peer_addresses(send_request, address))
+    return _fetch_pipelines(address)
+
+
+def _fetch_pipelines(address: str) -> dict[str, Any]:
+    from tui.cli.cluster_queries import query_each_node
+    from tui.cli.text.flow_text import merge_flows
+
+    def fetch(send: Any, at: str) -> dict[str, Any]:
+        try:
+            return parse_json(send(at, "GET", "/flows", b"", {})[2])
+        except ValueError:
+            raise NotANodeError(at) from None
+
+    responses = query_each_node(fetch, request_sender(address), address, CommandError)
+    if not responses:
+        raise NotANodeError(address)
+    return merge_flows({str(name): response for name, response in responses.items()})

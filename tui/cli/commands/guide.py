@@ -1,0 +1,287 @@
+"""The `help` command, which shows the manual in a terminal, and the `completion` command."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, ClassVar, Final
+
+from tui.cli.argument_types import address, writable_directory, writable_file
+from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.manual_pages import PACKAGES as PACKAGES
+from tui.cli.manual_pages import ROOT, linked_page, page_files, pages, unique_stems
+from tui.cli.output import say
+from tui.cli.parser import Commands, closest
+from tui.cli.text.help_layout import fill_to_terminal, format_entry
+from tui.names import SCREEN_TITLES, TAB_DIGITS
+
+WIDTH_MAX: Final = 100
+SHELLS: Final = ("bash", "zsh", "fish")
+LINK: Final = r"(!?)\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
+"""A relative Markdown link or image. The groups are the image mark, the text and the path."""
+HELP_ENDS: Final = (
+    "Without an argument, `help` lists all commands and pages. `help terms` lists all terms."
+)
+GLOSSARY: Final = ("terms", "glossary")
+"""The words that list all terms."""
+COMPLETION_ENDS: Final = """\
+To enable completion, add these lines to the startup file of your shell.
+
+bash, in ~/.bashrc:                   eval "$({0} completion bash)"
+zsh, in ~/.zshrc:                     autoload -Uz compinit && compinit
+                                      eval "$({0} completion zsh)"
+fish, in ~/.config/fish/config.fish:  {0} completion fish | source
+"""
+
+
+BASH_WORDS: Final = """
+# bash ends a word at a colon, and an address has one.
+FUNCTION_words() {
+    local -a words=()
+    local word last= i
+    for ((i = 0; i <= COMP_CWORD; i++)); do
+        word=${COMP_WORDS[i]}
+        if [[ $last == *: || $word == :* ]]; then
+            words[${#words[@]} - 1]+=$word
+        else
+            words+=("$word")
+        fi
+        last=$word
+    done
+    COMP_CWORD=$((${#words[@]} - 1))
+    COMP_WORDS=("${words[@]}")
+    word=${words[COMP_CWORD]}
+    FUNCTION "$1" "$word" "$3"
+    [[ $word != *:* ]] || COMPREPLY=("${COMPREPLY[@]#"${word%:*}:"}")
+}
+"""  # verbatim
+
+
+def add(words: Commands) -> None:
+    command = words.add(
+        "help", show_help, "Show a manual page, a command's options, or a term's definition"
+    )
+    command.add_argument(
+        "word", nargs="?", metavar="PAGE|COMMAND|TERM", help="Manual page, command or term to show"
+    )
+    command.add_argument(
+        "rest", nargs="*", help=argparse.SUPPRESS
+    )  # A term can have several words.
+    command.epilog = HELP_ENDS
+    command.set_defaults(commands=words)
+
+    command = words.add(
+        "completion", completion, "Print a shell script that enables tab completion"
+    )
+    command.add_argument(
+        "shell",
+        choices=(*SHELLS, "addresses"),
+        metavar="SHELL",
+        help="Shell to print the script for: bash, zsh or fish",
+    )
+    command.epilog = COMPLETION_ENDS.format(called_from_anywhere())
+    command.formatter_class = argparse.RawDescriptionHelpFormatter
+    command.set_defaults(commands=words)
+
+
+# --- pages -----------------------------------------------------------------------------------------
+
+
+def show_help(args: argparse.Namespace) -> int:
+    """Show the help for a topic.
+
+    If the name matches several topics, use the first match in this order: the full name or alias of
+    a manual page, a command, the exact name of a glossary term, the last part of a manual page's
+    name, and any other spelling of a glossary term.
+    """
+    from tui.terms import TERM_NAMES, look_up
+
+    commands: Commands = args.commands
+    if args.word is None:
+        _list_topics(commands, args.prog)
+        return EXIT_OK
+    topic = " ".join((args.word, *getattr(args, "rest", ())))
+    name = topic.lower()
+    path = pages().get(name.removeprefix("docs/").removesuffix(".md"))
+    stems = unique_stems()
+    if path is not None:
+        note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
+        _show_file(path, args.prog, note if name in commands.parsers else "")
+    elif name in commands.parsers:
+        say(commands.parsers[name].format_help().rstrip())
+        if name in TERM_NAMES:
+            say(f"\n{_glossary_text(name, args.prog, ())}")
+        if name in stems:
+            say(f"\nManual: {args.prog} help {stems[name]}")
+    elif name in stems and name not in (*GLOSSARY, *TERM_NAMES):
+        term = look_up(name)
+        note = f"\nRun `{args.prog} help {term.name}` for a short definition.\n" if term else ""
+        _show_file(page_files()[stems[name]], args.prog, note)
+    else:
+        say(_glossary_text(topic, args.prog, (*pages(), *stems, *commands.parsers)))
+    return EXIT_OK
+
+
+def _list_topics(commands: Commands, prog: str) -> None:
+    say(commands.top.format_help())
+    say(fill_to_terminal(f"manual pages (run `{prog} help PAGE` to read one):"))
+    files = page_files()
+    width = max(map(len, files), default=0) + 2
+    for name, path in files.items():
+        with path.open(encoding="utf-8") as page:
+            title = page.readline().strip("# \n")
+        say(format_entry(name, title, width))
+    terms = f"Run `{prog} help TERM` to define a term such as quorum, or `{prog} help terms` to list the terms."
+    say(f"\n{fill_to_terminal(terms)}")
+
+
+def _show_file(path: Path, prog: str, note: str = "") -> None:
+    name = next(name for name, file in page_files().items() if file == path)
+    show_page(path.read_text(encoding="utf-8") + note, prog, name)
+
+
+def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
+    """Return the definition of a term, or the list of terms. Raise `CommandError` for an unknown word."""
+    from tui.terms import TERM_NAMES, look_up, suggest
+
+    if word.lower() in GLOSSARY:
+        return fill_to_terminal(
+            f"Terms, each shown by `{prog} help TERM`: {', '.join(TERM_NAMES)}."
+        )
+    term = look_up(word)
+    if term is None:
+        similar = suggest(word)
+        advice = (
+            closest(word, (*similar, *other_topics))
+            or (f"did you mean {similar[0]}?" if similar else "")
+            or f"`{prog} help` lists all topics"
+        )
+        raise CommandError(f"no help topic matches {word!r}; {advice}", EXIT_USAGE)
+    paragraphs = [fill_to_terminal(text) for text in (term.definition, term.application) if text]
+    references = [f"See also: {', '.join(term.related)}"]
+    if term.screen is not None:
+        references.append(f"Dashboard: tab {TAB_DIGITS[term.screen]}, {SCREEN_TITLES[term.screen]}")
+    if term.page:
+        references.append(f"Manual: {prog} help {term.page}")
+    return "\n\n".join((term.name, *paragraphs, "\n".join(map(fill_to_terminal, references))))
+
+
+def show_page(text: str, prog: str, name: str = "") -> None:
+    """Render the Markdown of the page `name`, through a pager if the output is a terminal."""
+    from contextlib import nullcontext
+
+    from rich.console import Console, ConsoleOptions, RenderResult
+    from rich.markdown import CodeBlock, Markdown
+    from rich.segment import Segment
+
+    from tui.terminal import can_draw
+
+    class WholeLines(CodeBlock):
+        """A code block without inserted line breaks, so that its commands can be copied."""
+
+        def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+            style = console.get_style("markdown.code_block")
+            for line in str(self.text).rstrip().split("\n"):
+                yield Segment(f" {line}", style)
+                yield Segment.line()
+
+    class Page(Markdown):
+        elements: ClassVar = {**Markdown.elements, "fence": WholeLines, "code_block": WholeLines}
+
+    console = Console(no_color=None if can_draw() else True)
+    console.width = min(console.width, WIDTH_MAX)
+    os.environ.setdefault("LESS", "-RFX")  # Show colors, and exit if the page fits on the screen.
+    page = Page(as_called(text, prog, name), hyperlinks=False)
+    with console.pager(styles=True) if can_draw() else nullcontext():
+        console.print(page, crop=False)
+
+
+def as_called(text: str, prog: str, name: str = "") -> str:
+    """Adapt the text of a manual page for display in a terminal. Links become `help` commands, and
+    `./demo.sh` becomes `prog`. `name` is the name of the page.
+    """
+
+    def replace_link(link: re.Match[str]) -> str:
+        is_image, label, target = link.groups()
+        if is_image:
+            return f"(Image: {label})"
+        page = linked_page(name, target)
+        return f"{label} (`{prog} help {page}`)" if page else label
+
+    text = re.sub(r"^<!--.*?-->$", "", text, flags=re.MULTILINE)
+    return re.sub(LINK, replace_link, text).replace("./demo.sh", prog)
+
+
+# --- completion ------------------------------------------------------------------------------------
+
+
+def called_from_anywhere() -> str:
+    """Return the command line that runs this program from any directory."""
+    script = str(ROOT / "demo.sh")
+    if "MASTERLESS_PROG" not in os.environ:
+        return "masterless"
+    return script if re.fullmatch(r"[\w./-]+", script) else f"'{script}'"
+
+
+def completion(args: argparse.Namespace) -> int:
+    if args.shell == "addresses":
+        say("\n".join(known_addresses()))
+        return EXIT_OK
+    import shtab
+
+    from tui.terms import TERM_NAMES
+
+    commands: Commands = args.commands
+    called = called_from_anywhere()
+    commands.top.prog = os.path.basename(called.strip("'"))
+    addresses = shtab.cmd(f"{called} completion addresses 2>/dev/null")
+    for parser in commands.parsers.values():
+        _mark(parser._actions, addresses)
+    for action in commands.parsers["help"]._actions:
+        if action.dest == "word":
+            action.choices = [*pages(), *commands.parsers, *(t for t in TERM_NAMES if " " not in t)]
+    script = shtab.complete(commands.top, args.shell)
+    say(_with_whole_words(script) if args.shell == "bash" else script)
+    return EXIT_OK
+
+
+def _with_whole_words(script: str) -> str:
+    """Patch the bash completion script that shtab generates, so that HOST:PORT is completed as one
+    word. By default, bash splits words at a colon.
+    """
+    registration = "complete -o bashdefault -F "  # verbatim
+    functions, registered, name = script.rstrip().rpartition(registration)
+    function, _, command = name.partition(" ")
+    around = BASH_WORDS.replace("FUNCTION", function)
+    return f"{functions.rstrip()}\n{around}\n{registered}{function}_words {command}"
+
+
+def _mark(actions: Iterable[Any], addresses: object) -> None:
+    """Set the shtab completer of each argument, based on its type or its metavar."""
+    import shtab
+
+    for action in actions:
+        if isinstance(action, argparse._SubParsersAction):
+            for parser in action.choices.values():
+                _mark(parser._actions, addresses)
+        elif action.type is address:
+            action.complete = addresses
+        elif action.type in (Path, writable_file) or str(action.metavar).startswith("FILE"):
+            action.complete = shtab.FILE
+        elif action.type is writable_directory or action.metavar == "DIR":
+            action.complete = shtab.DIRECTORY
+
+
+def known_addresses() -> list[str]:
+    """Return the cluster names in the settings, and the HTTP addresses of local clusters."""
+    from cluster.lab.directory import running_http_addresses
+    from tui.cli.settings import settings
+
+    try:
+        names = list(settings().clusters)
+    except CommandError:
+        names = []
+    return [*names, *running_http_addresses()]

@@ -1,0 +1,390 @@
+"""Commands that inspect, record and replay a cluster."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from tui.cli.argument_types import address, seconds
+from tui.cli.commands.export import add_export, check_export_options, export_recording
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+from tui.cli.http_requests import (
+    FailoverAddresses,
+    check_reachable,
+    cluster_records,
+    cluster_view,
+    watch_external,
+)
+from tui.cli.options import (
+    DURATION_HELP,
+    PLAIN_HELP,
+    WHERE,
+    add_address,
+    add_appearance,
+    add_engine_files,
+    add_log,
+    add_serve,
+    appearance_of,
+    log_of,
+    page_of,
+    print_and_log,
+    served,
+)
+from tui.cli.output import say, show, warn
+from tui.cli.parser import Commands, run_async, wait_a_second
+from tui.cli.text.text_layout import output_width
+from tui.terminal import can_draw
+
+if TYPE_CHECKING:
+    from tui.view.model import ClusterView
+
+
+STATUS_ENDS: Final = """\
+The exit status is 0 if the cluster is healthy, and 3 if no node responds. It is 1 if the cluster needs
+attention: data was lost, reads or writes are failing, replicas are missing, the nodes disagree about
+membership, or a member is suspect, dead or removed without having left gracefully. With --json, the
+`reasons` field lists the problems.
+"""
+
+
+INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
+
+
+def add(words: Commands) -> None:
+    command = words.add("inspect", inspect, "Open the dashboard for a running cluster")
+    add_address(command, engines=True)
+    add_engine_files(command)
+    command.add_argument(
+        "--allow-faults",
+        "--faults",
+        dest="faults",
+        action="store_true",
+        help="Allow injecting network faults from the dashboard, after confirmation. The nodes must also run with --allow-faults (default: read-only)",
+    )
+    add_appearance(command)
+    command.add_argument("--plain", action="store_true", help=PLAIN_HELP)
+    add_serve(command)
+    add_log(command)
+
+    command = words.add("status", status, "Show the health of a cluster and the state of each node")
+    add_address(command, json=True, engines=True)
+    add_engine_files(command)
+    polling = command.add_mutually_exclusive_group()
+    polling.add_argument(
+        "--watch",
+        action="store_true",
+        help="Keep running, and print the status whenever it changes",
+    )
+    polling.add_argument(
+        "--wait",
+        type=seconds,
+        metavar="SECONDS",
+        help="Wait up to SECONDS until it is safe to stop the next node in a rolling restart",
+    )
+    command.epilog = STATUS_ENDS
+
+    command = words.add("members", members, "Show each node's view of the cluster membership")
+    add_address(command, json=True, engines=True)
+    add_engine_files(command)
+    command.add_argument(
+        "--groups",
+        action="store_true",
+        help="Show only the groups of an external system, such as Horde registries",
+    )
+    command = words.add("ring", ring, "Show which nodes own each partition of the hash ring")
+    add_address(command, json=True, engines=True)
+    add_engine_files(command)
+    command.add_argument(
+        "--name",
+        metavar="NAME",
+        help="Name of one ring of an external system, whose ranges are then listed (default: all rings)",
+    )
+    command.add_argument(
+        "--key",
+        metavar="KEY",
+        help="Key whose owners to show on the rings of an external system. A Cassandra key is text unless it starts with a type hint, as in (int)42",
+    )
+    command = words.add(
+        "incidents", incidents, "List node failures and the stages of their recovery"
+    )
+    add_address(command, json=True)
+    command.epilog = INCIDENTS_END
+
+
+def inspect(args: argparse.Namespace) -> int:
+    from tui.engines.registry import without_secrets
+
+    if args.faults and "://" in args.address:
+        reason = (
+            "--allow-faults cannot be used with an external system, because access to it is "
+            "read-only"
+        )
+        raise CommandError(reason, EXIT_USAGE)
+    page = page_of(args, without_secrets(args.address))
+    also = check_reachable(args.address)  # Fail before opening the dashboard.
+    log = log_of(args)
+    if page is None and (args.plain or not can_draw()):
+        from tui.cli.text.live_text import follow
+
+        return run_async(follow(args.address, print_and_log(log)))
+    appearance = appearance_of(args)
+    from tui.app import run_inspect as run_dashboard
+
+    with served():
+        return run_dashboard(
+            args.address,
+            page=page,
+            appearance=appearance,
+            faults=args.faults,
+            also=also,
+            on_view=log.observe if log else None,
+        )
+
+
+def status(args: argparse.Namespace) -> int:
+    try:
+        return _status(args)
+    except CommandError as error:
+        if args.json and error.code == EXIT_UNREACHABLE:
+            from tui.cli.text.status_text import to_json, unreachable_status
+
+            show(to_json(unreachable_status(error)))
+        raise
+
+
+def _status(args: argparse.Namespace) -> int:
+    from cluster.runtime.clock import now as clock
+    from tui.cli.text.status_text import (
+        Status,
+        StatusWatch,
+        status_text,
+        summary_lines,
+        to_json,
+        unreachable_status,
+    )
+    from tui.cli.text.status_text import status as judged
+
+    if args.wait is not None:
+        return _wait(args)
+    watch = StatusWatch()
+
+    def print_if_changed(report: Status, now: int, summary: Sequence[str] = ()) -> None:
+        if watch.has_changed(report):
+            show(
+                to_json(report) if args.json else watch.block(report, now, output_width(), summary),
+                more=True,
+            )
+
+    def on_view(view: ClusterView, now: int) -> None:
+        print_if_changed(judged(view, now), now, summary_lines(view, now))
+
+    if not args.watch:
+        view, now = cluster_view(args.address)
+        report, summary = judged(view, now), summary_lines(view, now)
+        show(to_json(report) if args.json else status_text(report, output_width(), summary))
+        return EXIT_OK if report.fine else EXIT_FAILURE
+    if "://" in args.address:  # The adapter must remember nodes between polls.
+        return run_async(watch_external(args.address, on_view))
+    watched = FailoverAddresses(args.address)
+    result = cluster_view(args.address)  # A failure of the first poll is fatal.
+    while True:
+        if isinstance(result, CommandError):
+            print_if_changed(unreachable_status(result), clock())
+        else:
+            watched.add(node.window for node in result[0].nodes.values())
+            on_view(*result)
+        wait_a_second()
+        result = watched.poll(cluster_view)
+
+
+def _wait(args: argparse.Namespace) -> int:
+    """Wait until two consecutive polls find the cluster healthy. One poll isn't enough, because the
+    cluster detects a stopped node only after a delay.
+    """
+    from time import monotonic, strftime
+
+    from tui.cli.text.status_text import NUMBERS, status_text, summary_lines, to_json
+    from tui.cli.text.status_text import status as judged
+    from tui.status.health.alarms import alarms
+    from tui.status.health.restarts import restart_blocker, unlisted_hints_blocker
+
+    deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
+    failed_at = 0
+    while True:
+        result: ClusterView | CommandError
+        now = 0
+        try:
+            result, now = cluster_view(args.address)
+            failed_at = now if alarms(result, now) else failed_at
+            reason = restart_blocker(result, now) or unlisted_hints_blocker(result, now, failed_at)
+        except CommandError as error:
+            if error.code != EXIT_UNREACHABLE:
+                raise
+            result, reason = error, str(error)
+        healthy_polls = 0 if reason else healthy_polls + 1
+        if healthy_polls > 1 or monotonic() >= deadline:
+            break
+        if reason and (words := NUMBERS.sub("N", reason)) != last_reason:
+            last_reason = words
+            warn(f"{strftime('%H:%M:%S')}  waits: {reason}")
+        wait_a_second()
+    if isinstance(result, CommandError):
+        raise result
+    report, summary = judged(result, now), summary_lines(result, now)
+    show(to_json(report) if args.json else status_text(report, output_width(), summary))
+    return EXIT_OK if healthy_polls else EXIT_FAILURE
+
+
+def members(args: argparse.Namespace) -> int:
+    from tui.cli.text.observed_report import group_status
+    from tui.cli.text.status_text import groups_text, members_text, to_json
+    from tui.cli.text.status_text import members as believed
+
+    view, now = cluster_view(args.address)
+    if args.groups and args.json:
+        return show(to_json(list(map(group_status, view.observed.groups))))
+    if args.groups:
+        return show(groups_text(view)[1:] or ["The cluster reports no groups."])
+    matrix = believed(view, now)
+    if args.json:
+        return show(to_json(matrix))
+    return show(members_text(matrix, list(view.nodes)) + groups_text(view))
+
+
+def ring(args: argparse.Namespace) -> int:
+    from tui.cli.text.named_ring_text import rings_json, rings_text
+    from tui.cli.text.status_text import ring as placed
+    from tui.cli.text.status_text import ring_text, to_json
+    from tui.status.text.external_systems import unavailable_reason
+
+    view, now = cluster_view(args.address)
+    result, none = placed(view, now), unavailable_reason(view, "ring")
+    if view.observed.rings and args.json:
+        return show(to_json(result | rings_json(view, now, args.name, args.key)))
+    if view.observed.rings:
+        return show(rings_text(view, now, args.name, args.key))
+    if args.name is not None or args.key is not None:
+        message = f"--name and --key need named rings, and this cluster has none. {none}"
+        raise CommandError(message.rstrip(), EXIT_USAGE)
+    return show(to_json(result) if args.json else [none] if none else ring_text(result))
+
+
+def incidents(args: argparse.Namespace) -> int:
+    from tui.cli.text.incidents_text import incidents as recorded
+    from tui.cli.text.incidents_text import incidents_text
+    from tui.cli.text.status_text import to_json
+
+    report = recorded(*cluster_records(args.address))
+    show(to_json(report) if args.json else incidents_text(report))
+    return EXIT_FAILURE if report.open else EXIT_OK
+
+
+# --- recordings -----------------------------------------------------------------------------------
+
+RECORD_ENDS: Final = """\
+Press Ctrl-C to stop recording. If a crash or a full disk truncates the file, you can still replay it,
+and you can fix it with --repair.
+"""
+
+
+def add_recordings(words: Commands) -> None:
+    command = words.add("record", record, "Record the events of a running cluster to a file")
+    command.add_argument("address", type=address, nargs="?", metavar="ADDRESS", help=WHERE)
+    command.add_argument(
+        "file",
+        type=Path,
+        nargs="?",
+        metavar="FILE.rec",
+        help="Output file, which must not already exist",
+    )
+    add_engine_files(command)
+    command.add_argument(
+        "--repair", type=Path, metavar="FILE", help="Repair a truncated recording and exit"
+    )
+    command.add_argument(
+        "--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
+    )
+    command.epilog = RECORD_ENDS
+
+    command = words.add("replay", replay, "Play back a recording in the dashboard, or export it")
+    command.add_argument(
+        "file",
+        type=Path,
+        metavar="FILE.rec",
+        help="Recording made with the record command, or by pressing R in the dashboard",
+    )
+    add_appearance(command)
+    add_serve(command)
+    add_export(command)
+
+
+def record(args: argparse.Namespace) -> int:
+    if args.repair is not None:
+        if args.address is not None:
+            message = "--repair cannot be used with an address. Pass only --repair FILE.rec."
+            raise CommandError(message, EXIT_USAGE)
+        return _repair(args.repair)
+    if args.address is None or args.file is None:
+        example = f"{args.prog} record 127.0.0.1:7500 incident.rec"
+        message = f"record requires an ADDRESS and an output FILE.rec, for example: {example}"
+        raise CommandError(message, EXIT_USAGE)
+    if args.file.exists():
+        raise CommandError(f"{args.file} already exists. Choose another file name.", EXIT_USAGE)
+    check_reachable(args.address)
+    from tui.cli.text.live_text import cannot_create, record_cluster
+
+    try:
+        return run_async(record_cluster(args.address, args.file, args.lasting, args.prog))
+    except OSError as error:
+        raise cannot_create(args.file, error) from None
+
+
+def _repair(path: Path) -> int:
+    from tui.recording.reader import NotARecordingError, RepairFailedError, repair
+
+    try:
+        say(repair(path))
+    except (NotARecordingError, RepairFailedError) as error:
+        raise CommandError(str(error), EXIT_FAILURE) from None
+    except OSError as error:
+        raise _file_error(path, error) from None
+    return EXIT_OK
+
+
+def replay(args: argparse.Namespace) -> int:
+    from tui.recording.reader import NotARecordingError, Recording
+
+    check_export_options(args)
+    try:
+        recording = Recording(args.file)
+    except NotARecordingError as error:
+        raise CommandError(str(error), EXIT_FAILURE) from None
+    except OSError as error:
+        raise _file_error(args.file, error) from None
+    try:
+        if args.export:
+            return export_recording(recording, args)
+        from urllib.parse import quote
+
+        from tui.app import run_replay
+
+        # The name might not be valid UTF-8.
+        name = args.file.name.encode("utf-8", "replace").decode()
+        page = page_of(args, name, recording=quote(os.fsencode(args.file.resolve())))
+        if page is None and not can_draw():
+            raise CommandError(
+                "the dashboard requires a terminal. Use --serve PORT to view it in a browser.",
+                EXIT_USAGE,
+            )
+        with served():
+            return run_replay(recording, page, appearance_of(args))
+    finally:
+        recording.close()
+
+
+def _file_error(path: Path, error: OSError) -> CommandError:
+    advice = "Check the path and the file's permissions."
+    return CommandError(f"{path}: {error.strerror or error}. {advice}", EXIT_FAILURE)

@@ -1,0 +1,340 @@
+"""Commands that manage a running cluster's partitions and members, and inject network faults."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import sys
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any
+
+from tui.cli.argument_types import address, fraction_argument, milliseconds, non_negative_integer
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.http_requests import cluster_view, send_command, send_request
+from tui.cli.options import ADDRESS_HELP, add_address
+from tui.cli.output import discard, say, show
+from tui.cli.parser import Commands, Parser, run_async
+
+if TYPE_CHECKING:
+    from tui.dashboard.actions import LinkFaults
+    from tui.view.model import ClusterView
+
+
+# --- Network faults --------------------------------------------------------------------------------
+
+# `partition` and `heal --everywhere` discover all nodes through one address, and send a request to
+# each.
+
+
+LINK_FAULT_HELP = {
+    "cut": "Block traffic between a node and its peers",
+    "heal": "Remove injected network faults",
+    "loss": "Drop a fraction of a node's packets",
+    "delay": "Delay the packets that a node sends",
+}
+"""Help for the subcommands that act on the links of one node."""
+
+
+def add_fault(words: Commands) -> None:
+    from cluster.faults import supported_faults
+
+    command = words.add(
+        "fault", None, "Inject network faults into nodes that run with --allow-faults"
+    )
+    faults = supported_faults("shell")
+    verbs = command.add_subparsers(
+        metavar="|".join(fault_type.kind for fault_type in faults),
+        required=True,
+        parser_class=Parser,
+    )
+    for fault_type in faults:
+        if "node" not in fault_type.by:
+            continue
+        summary = LINK_FAULT_HELP.get(fault_type.kind, fault_type.help)
+        sub = verbs.add_parser(fault_type.kind, help=summary, description=f"{summary}.")
+        add = sub.add_argument
+        add(
+            "peers",
+            nargs="*",
+            metavar="NODE",
+            help="Names of the peers whose links are affected (default: all peers)",
+        )
+        add(
+            "--at",
+            type=address,
+            required=True,
+            metavar="ADDRESS",
+            help="HTTP address of the target node, as HOST:PORT",
+        )
+        if fault_type.kind == "cut":
+            add(
+                "--direction",
+                choices=("both", "in", "out"),
+                default="both",
+                help="Direction of the traffic to block (default: both)",
+            )
+        if fault_type.takes == "share":
+            add(
+                "--fraction",
+                type=fraction_argument,
+                required=True,
+                metavar="0..1",
+                help="Fraction of packets to drop, from 0 to 1",
+            )
+        if fault_type.takes == "node and time":
+            add(
+                "--ms",
+                type=milliseconds,
+                required=True,
+                metavar="MS",
+                dest="delay_ms",
+                help="Delay in milliseconds, from 0 to 60000",
+            )
+        if fault_type.kind == "heal":
+            add(
+                "--everywhere",
+                action="store_true",
+                help="Remove the faults on every node of the cluster",
+            )
+        sub.set_defaults(run=fault, verb=fault_type.kind)
+    summary = "Create a network partition between the listed nodes and the rest of the cluster"
+    sub = verbs.add_parser("partition", help=summary, description=f"{summary}.")
+    sub.add_argument(
+        "side",
+        metavar="NODE,NODE…",
+        help="Comma-separated names of the nodes on one side of the network partition",
+    )
+    sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
+    sub.set_defaults(run=partition)
+
+
+def fault(args: argparse.Namespace) -> int:
+    """Inject or remove a network fault, and print the node's active faults."""
+    from tui.cli.cluster_queries import unknown_peers
+
+    if args.verb == "heal" and args.everywhere:
+        return _inject(args, lambda faults, _: faults.heal())
+    if args.verb != "heal" and (reason := unknown_peers(send_request, args.at, args.peers)):
+        raise CommandError(reason, EXIT_USAGE)
+    body: dict[str, Any] = {"kind": args.verb, "peers": args.peers}
+    for name in ("direction", "fraction", "delay_ms"):
+        if hasattr(args, name):
+            body[name] = getattr(args, name)
+    in_force = send_command(args.at, "POST", "/fault", body, proof="in_force")
+    return show(in_force or [f"No faults are active on {args.at}."])
+
+
+def partition(args: argparse.Namespace) -> int:
+    from tui.commands import InjectFault, InvalidCommandError, parse_command
+
+    def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
+        try:
+            parsed = parse_command(f"partition {args.side}", view)  # verbatim
+        except InvalidCommandError as wrong:
+            raise CommandError(f"{wrong}.", EXIT_USAGE) from None
+        assert isinstance(parsed, InjectFault)
+        return faults.partition(parsed.nodes)
+
+    return _inject(args, split)
+
+
+def _inject(
+    args: argparse.Namespace, action: Callable[[LinkFaults, ClusterView], Awaitable[str]]
+) -> int:
+    """Fetch the cluster's current state, and call `action` to inject or remove a network fault. If
+    the request is rejected, the command exits with status 2.
+    """
+    from cluster.lab.lab_facts import LabError
+    from tui.dashboard import actions
+
+    at, prog = args.at, args.prog
+    view, _ = cluster_view(at)
+
+    async def act() -> int:
+        heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"
+        return show([await action(actions.LinkFaults(lambda: view, undo_hint=heal), view)])
+
+    try:
+        return run_async(act())
+    except LabError as refused:
+        raise CommandError(f"{refused}.", EXIT_USAGE) from None
+
+
+# --- partitions and members -------------------------------------------------------------------------
+
+
+def add_partitions(words: Commands) -> None:
+    command = words.add(
+        "transfers", transfers, "List, cancel or resume partition transfers between nodes"
+    )
+    add_address(command, json=True)
+    command.add_argument(
+        "act",
+        nargs="?",
+        choices=("cancel", "resume"),
+        help="Cancel or resume a transfer to the node at ADDRESS (default: list all transfers)",
+    )
+    command.add_argument(
+        "partition",
+        nargs="?",
+        type=non_negative_integer,
+        metavar="PARTITION",
+        help="Number of the partition whose transfer to cancel or resume",
+    )
+
+    command = words.add(
+        "plan", plan, "Preview the data movement that adding or draining nodes would cause"
+    )
+    add_address(command, json=True)
+    for name, text in (
+        ("--join", "Name of a node to add; can be repeated"),
+        ("--drain", "Name of a node to drain; can be repeated"),
+    ):
+        command.add_argument(name, action="append", default=[], metavar="NODE", help=text)
+
+    command = words.add(
+        "drain", drain, "Move a node's partitions to other nodes without stopping it"
+    )
+    command.add_argument(
+        "address",
+        type=address,
+        metavar="ADDRESS",
+        help="HTTP address of the node to drain, as HOST:PORT",
+    )
+    command.add_argument(
+        "--undo",
+        action="store_true",
+        help="Cancel the drain, so that the node owns partitions again",
+    )
+
+    command = words.add("forget", forget, "Permanently remove failed nodes from the cluster")
+    command.add_argument(
+        "nodes",
+        nargs="+",
+        metavar="NODE",
+        help="Name of a failed node that will never be restarted",
+    )
+    command.add_argument(
+        "--at",
+        type=address,
+        required=True,
+        metavar="ADDRESS",
+        help="HTTP address of any running node, as HOST:PORT",
+    )
+    command.add_argument("--yes", action="store_true", help="Do not prompt for confirmation")
+    command.add_argument(
+        "--json",
+        action="store_true",
+        help="Print the result as JSON. Without --yes, this is a dry run",
+    )
+
+
+def transfers(args: argparse.Namespace) -> int:
+    """List the partition transfers of the cluster, or cancel or resume one transfer on the
+    specified node.
+    """
+    from tui.cli.text.partitions_text import transfers as pending
+    from tui.cli.text.partitions_text import transfers_text
+    from tui.cli.text.status_text import to_json
+
+    if args.act:
+        if args.partition is None:
+            raise CommandError(
+                f"{args.act} requires a partition number. Run `transfers ADDRESS` to list the "
+                "transfers.",
+                EXIT_USAGE,
+            )
+        body = {"command": "transfer", "partition": args.partition, "do": args.act}
+        send_command(args.address, "POST", "/command", body)
+        done = "Cancelled" if args.act == "cancel" else "Resumed"
+        say(f"{done} the transfer of partition {args.partition}.")
+        return EXIT_OK
+    result = pending(*cluster_view(args.address))
+    return show(to_json(result) if args.json else transfers_text(result))
+
+
+def plan(args: argparse.Namespace) -> int:
+    """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
+    would leave more partitions under-replicated.
+    """
+    from cluster.membership.members import NodeId
+    from cluster.store.ring import PlanError
+    from tui.cli.text.partitions_text import plan_document, plan_for, plan_text
+    from tui.cli.text.status_text import to_json
+
+    if not args.join and not args.drain:
+        raise CommandError("plan requires --join NODE or --drain NODE", EXIT_USAGE)
+    view, now = cluster_view(args.address)
+    try:
+        joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
+        result = plan_for(view, now, joins, drains)
+    except PlanError as error:
+        raise CommandError(str(error), EXIT_USAGE) from None
+    show(to_json(plan_document(result)) if args.json else plan_text(result))
+    return EXIT_FAILURE if result.short_after > result.short_before else EXIT_OK
+
+
+def drain(args: argparse.Namespace) -> int:
+    send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
+    say(
+        "Drain cancelled. The node will own partitions again."
+        if args.undo
+        else f"Drain started. To follow its progress, run: {args.prog} transfers {args.address}"
+    )
+    return EXIT_OK
+
+
+def forget(args: argparse.Namespace) -> int:
+    """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
+    from cluster.membership.members import NodeId
+    from cluster.store.ring import PlanError
+    from tui.cli.text.partitions_text import forget_preview, forget_preview_text
+    from tui.cli.text.status_text import to_json
+
+    names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
+    view, now = cluster_view(args.at)
+    try:
+        result = forget_preview(view, now, names)
+    except PlanError as error:
+        raise CommandError(str(error), EXIT_USAGE) from None
+    if args.json and not args.yes:
+        return show(to_json(result))
+    command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
+    try:
+        if not args.json:
+            show(forget_preview_text(result), more=not args.yes)
+        agreed = args.yes or _confirm(command_line)
+    except BrokenPipeError:
+        discard(sys.stdout)
+        raise _confirmation_error(command_line) from None
+    if not agreed:
+        say("Nothing was changed.")
+        return EXIT_FAILURE
+    send_command(args.at, "POST", "/command", {"command": "forget", "nodes": names})
+    node_names = " ".join(names)
+    return show(
+        to_json({**result, "done": True})
+        if args.json
+        else [f"Permanently removed {node_names} from the cluster."]
+    )
+
+
+def _confirmation_error(command_line: str) -> CommandError:
+    return CommandError(
+        f"cannot ask for confirmation without a terminal. To proceed, run: {command_line}",
+        EXIT_USAGE,
+    )
+
+
+def _confirm(command_line: str) -> bool:
+    """Ask the user for confirmation. `command_line` is the command to suggest if there is no
+    terminal.
+    """
+    if not sys.stdin.isatty():
+        raise _confirmation_error(command_line)
+    print("Continue? [y/N] ", end="", flush=True)
+    try:
+        return sys.stdin.readline().strip().lower() in ("y", "yes")
+    except KeyboardInterrupt:
+        print()
+        return False

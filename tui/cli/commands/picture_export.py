@@ -1,0 +1,102 @@
+"""Export of experiment results for `compare --export` and `pair --export`.
+
+The output is an SVG image for slides, or an HTML page with one tab per experiment.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from cluster.experiments.compare_record import Comparison
+from cluster.experiments.pair_record import PAIRS, PairRecord
+from tui.cli.errors import EXIT_FAILURE, CommandError
+from tui.cli.output import warn
+from tui.dashboard.saving import replace_text
+from tui.draw.frame import Frame
+from tui.draw.pair_picture import whole_picture
+from tui.draw.svg import svg
+from tui.draw.themes import Palette
+from tui.export.html_player import PHONE, PageTab, PlayerPage
+from tui.scene import Scene
+from tui.screens.compare.screen import picture
+from tui.view.format import counted, size
+from tui.view.model import ClusterView
+
+WIDTH: Final = 118
+"""Width of an exported chart, in columns. It leaves space for the numbers beside the timelines."""
+SCENE: Final = Scene(ClusterView(), 0)
+
+
+class NamedPicture(NamedTuple):
+    """A chart with the name and description that its tab shows."""
+
+    name: str
+    about: str
+    draw: Callable[[int], Frame]
+    """Function that renders the chart at a given width. The content determines the height."""
+
+
+def export_comparisons(found: list[Comparison], args: argparse.Namespace) -> None:
+    """Write the architecture comparisons to the `--export` file. Raises `CommandError` if the file
+    cannot be written.
+    """
+    pictures = [
+        NamedPicture(comparison.schedule, comparison.about, partial(picture, comparison, SCENE))
+        for comparison in found
+    ]
+    _export("Architectures compared", pictures, Path(args.export), args.theme or "dark")
+
+
+def export_pairs(records: list[PairRecord], args: argparse.Namespace) -> None:
+    """Write the results of the experiments that compare a wrong design with a right one to the
+    `--export` file. Raises `CommandError` if the file cannot be written.
+    """
+    pictures = [
+        NamedPicture(
+            record.name,
+            f"{record.dont} {record.do}",
+            partial(whole_picture, PAIRS[record.name], record),
+        )
+        for record in records
+    ]
+    title = "What not to do, and what to do instead"
+    _export(title, pictures, Path(args.export), args.theme or "dark")
+
+
+def _export(title: str, pictures: list[NamedPicture], file: Path, palette: Palette) -> None:
+    is_html = file.suffix.lower() == ".html"
+    try:
+        text = (
+            _render_html(title, pictures, palette)
+            if is_html
+            else svg(_stack_vertically(pictures), palette)
+        )
+        replace_text(file, text)
+    except OSError as error:
+        raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
+    warn(f"{file}: {counted(len(pictures), 'chart')}, {size(file.stat().st_size)}")
+
+
+def _stack_vertically(pictures: list[NamedPicture]) -> Frame:
+    """Render the charts into one frame, stacked vertically."""
+    frames = [chart.draw(WIDTH) for chart in pictures]
+    column = Frame(WIDTH, sum(frame.height for frame in frames))
+    y = 0
+    for frame in frames:
+        column.paste(frame, 0, y)
+        y += frame.height
+    return column
+
+
+def _render_html(title: str, pictures: list[NamedPicture], palette: Palette) -> str:
+    page = PlayerPage(palette, SCENE.glyphs)
+    for chart in pictures:
+        page.begin(PageTab(chart.name, chart.about))
+        for size_name, width in (("wide", WIDTH), ("phone", PHONE[0])):
+            frame = chart.draw(width)
+            page.add(chart.name, size_name, frame, ("compare", SCENE), frame.height)
+    return page.html(title, pictures[0].name)

@@ -1,0 +1,199 @@
+"""The `rooms` and `room` commands, which list rooms and send messages to them."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+from typing import TYPE_CHECKING, Any, Final
+
+from tui.cli.argument_types import read_standard_input, room_name
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
+from tui.cli.http_requests import connect, send_request
+from tui.cli.options import add_address
+from tui.cli.output import ignore_broken_pipe, show, warn
+from tui.cli.parser import Commands
+from tui.terminal import strip_control_bytes
+
+if TYPE_CHECKING:
+    from cluster.client.results import RoomResult
+    from cluster.client.sync_client import Client
+
+ROOMS_END: Final = """\
+The exit status is 1 if a room is running on more than one node, was stopped after too many crashes,
+or is waiting for unreachable replicas. It is also 1 if a node did not respond or is marked as dead, because
+that node might still be running rooms behind a network partition. Removed nodes are listed, but do not
+affect the exit status.
+"""
+
+ROOM_ENDS: Final = """\
+examples (for the built-in quiz room):
+  %(prog)s 7500 friday open '{"title": "Friday"}'
+  %(prog)s 7500 friday call '{"join": {"player": "ada"}}'
+  %(prog)s 7500 friday call '{"ask": {"number": 1, "question": "2+2?",
+      "choices": ["3", "4"], "right": 1, "closes_ms": 60000}}'
+  %(prog)s 7500 friday call --idempotent \\
+      '{"answer": {"player": "ada", "question": 1, "choice": 1}}'
+  %(prog)s 7500 friday cast '{"cheer": {"player": "ada"}}'
+  %(prog)s 7500 friday                       # print the scores
+  %(prog)s 7500 friday call '{"crash": {}}'  # crash and restart the room
+  %(prog)s 7500 friday close                 # close it and delete its state
+
+You can send the request to any node, which forwards it to the room. The reply is
+printed on standard output, and the name of the room's node on standard error.
+
+The exit status is 1 if the room is not open, is unreachable, crashed while
+handling the message, or was stopped after too many crashes. The error message
+states whether the message was processed. The exit status is 2 if the room
+rejects the message as invalid, and 3 if no node responds.
+"""
+
+SCORES: Final = '{"scores": {}}'
+PATIENCE_S: Final = 8.0
+"""Request timeout in seconds. A node can wait five seconds for a room that is moving."""
+CLOSED: Final = (404, 409)
+"""HTTP statuses for a valid request to a room that isn't open or has crashed too often."""
+AGAIN_S: Final = 0.5
+"""Seconds to wait before rechecking an apparent duplicate room, which might only have moved."""
+
+
+def add(words: Commands) -> None:
+    command = words.add(
+        "rooms", rooms, "List the rooms (named, stateful actors) and the nodes that run them"
+    )
+    add_address(command, json=True)
+    command.add_argument(
+        "--node", default="", metavar="NODE", help="List only the rooms that run on NODE"
+    )
+    command.epilog = ROOMS_END
+
+    command = words.add(
+        "room", room, "Open or close a room (a named, stateful actor), or send it a message"
+    )
+    command.formatter_class = argparse.RawDescriptionHelpFormatter
+    command.epilog = ROOM_ENDS
+    add_address(command)
+    add = command.add_argument
+    add("name", type=room_name, metavar="NAME", help="Name of the room")
+    add(
+        "act",
+        nargs="?",
+        choices=("open", "call", "cast", "close"),
+        help="Action to perform. 'call' sends a message and waits for the reply, and 'cast' sends it without waiting (default: call)",
+    )
+    add(
+        "message",
+        nargs="?",
+        metavar="MESSAGE",
+        help="Message as JSON, or - to read it from standard input (default for call: request the quiz scores)",
+    )
+    add(
+        "--keep",
+        choices=("memory", "heir", "checkpoint"),
+        help="Durability of a new room's state. With 'memory', the state is lost if the room crashes. With 'heir', the state survives a room crash. With 'checkpoint', it also survives a node failure (default: checkpoint)",
+    )
+    add("--behaviour", metavar="TYPE", help="Type of room to open (default: quiz)")
+    add(
+        "--idempotent",
+        "--again",
+        dest="again",
+        action="store_true",
+        help="Mark the message as idempotent, so that it can be retried safely",
+    )
+    add(
+        "--json",
+        action="store_true",
+        help="Print the reply and the name of the room's node as JSON",
+    )
+
+
+def rooms(args: argparse.Namespace) -> int:
+    import time
+
+    from tui.cli.text.rooms_text import explain_missing_rooms, find_duplicate_rooms, rooms_text
+    from tui.cli.text.rooms_text import rooms as judged
+    from tui.cli.text.status_text import to_json
+
+    listing = _fetch_rooms(args.address)
+    doubled = find_duplicate_rooms(listing)
+    if doubled:
+        time.sleep(AGAIN_S)
+        listing = _fetch_rooms(args.address)
+        before, doubled = doubled, find_duplicate_rooms(listing)
+        doubled = [name for name in doubled if name in before]
+    report = judged(listing, doubled=doubled, node=args.node)
+    if args.node and (reason := explain_missing_rooms(listing, args.node)):
+        is_member = args.node in (*listing.silent, *listing.unasked, *listing.removed)
+        raise CommandError(reason, EXIT_FAILURE if is_member else EXIT_USAGE)
+    show(to_json(report) if args.json else rooms_text(report))
+    return EXIT_OK if report.fine else EXIT_FAILURE
+
+
+def _fetch_rooms(at: str) -> Any:
+    from tui.cli.text.rooms_text import read_rooms
+
+    listing = read_rooms(send_request(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
+    if listing is None:
+        raise NotANodeError(at)
+    return listing
+
+
+def room(args: argparse.Namespace) -> int:
+    """Send a request to a room. Print the reply on standard output and the room's node on standard
+    error.
+    """
+    from cluster.client.errors import RequestError
+    from cluster.client.results import ROOM_TOKEN_HEADER
+    from tui.cli.text.rooms_text import RoomReply, reply_json, reply_note
+
+    act, message = _parse_request(args)
+    with connect(args.address, PATIENCE_S) as client:
+        try:
+            result = _send(client, args, act, message)
+        except RequestError as error:
+            if error.response is None or error.status not in CLOSED or error.kind == "protocol":
+                raise
+            if args.json:
+                show(
+                    reply_json(RoomReply(args.name, act, error.status, "", "", error.response.body))
+                )
+            raise CommandError(f"{error.code}: {error.detail}", EXIT_FAILURE, "rejected") from None
+    status, _, body = result.response
+    token = result.response.header(ROOM_TOKEN_HEADER)
+    report = RoomReply(args.name, act, status, result.node, token, body)
+    if args.json:
+        return show(reply_json(report))
+    if act == "call":
+        reply = strip_control_bytes(body) if sys.stdout.isatty() else body
+        with ignore_broken_pipe():
+            sys.stdout.buffer.write(reply.removesuffix(b"\n") + b"\n")
+            sys.stdout.flush()
+    warn(reply_note(report))
+    return EXIT_OK
+
+
+def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
+    """Return the action and the message. Raises `CommandError` if the arguments conflict."""
+    act, message = args.act or "call", args.message
+    if message is None and act == "cast":
+        raise CommandError(
+            """a JSON message is required, for example '{"cheer": {"player": "ada"}}'""", EXIT_USAGE
+        )
+    if message is not None and act == "close":
+        raise CommandError("the close action does not accept a message", EXIT_USAGE)
+    if act != "open" and (args.keep or args.behaviour):
+        raise CommandError(
+            "--keep and --behaviour can be used only with the open action", EXIT_USAGE
+        )
+    if message is None:
+        return act, SCORES.encode() if act == "call" else b""
+    return act, read_standard_input() if message == "-" else os.fsencode(message)
+
+
+def _send(client: Client, args: argparse.Namespace, act: str, message: bytes) -> RoomResult:
+    if act == "open":
+        return client.open_room(args.name, args.behaviour or None, message, keep=args.keep)
+    if act == "close":
+        return client.close_room(args.name)
+    send = client.cast_room if act == "cast" else client.call_room
+    return send(args.name, message, idempotent=args.again)

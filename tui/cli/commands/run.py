@@ -1,0 +1,233 @@
+"""The commands that start nodes: `demo`, `up`, `node` and `maelstrom`."""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import os
+
+from tui.cli.argument_types import milliseconds, node_count, seconds
+from tui.cli.errors import EXIT_FAILURE, CommandError
+from tui.cli.options import (
+    ARCHITECTURE_HELP,
+    ARCHITECTURES,
+    DURATION_HELP,
+    PLAIN_HELP,
+    add_appearance,
+    add_log,
+    add_serve,
+    appearance_of,
+    log_of,
+    page_of,
+    print_and_log,
+    served,
+)
+from tui.cli.output import stream, warn
+from tui.cli.parser import Commands, Parser, run_async
+from tui.terminal import can_draw
+
+NODES_HELP = "Number of nodes, from 1 to 30 (default: 5)"
+
+
+def add(words: Commands) -> None:
+    parser = words.add(
+        "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
+    )
+    parser.add_argument("--nodes", type=node_count, default=5, metavar="N", help=NODES_HELP)
+    _add_profile(parser)
+    _add_architecture(parser)
+    parser.add_argument(
+        "--seed",
+        type=int,
+        metavar="SEED",
+        help="Random seed for the demo workload (default: random)",
+    )
+    add_serve(parser)
+    add_appearance(parser)
+    parser.add_argument("--plain", action="store_true", help=PLAIN_HELP)
+    parser.add_argument(
+        "--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
+    )
+    add_log(parser)
+
+    parser = words.add(
+        "up", up, "Start a local cluster without the dashboard, and run it until Ctrl-C"
+    )
+    add = parser.add_argument
+    add("nodes", nargs="?", type=node_count, default=5, metavar="N", help=NODES_HELP)
+    add(
+        "--data",
+        default="",
+        metavar="DIR",
+        help="Directory for the nodes' data (default: a temporary directory that is deleted on exit)",
+    )
+    _add_profile(parser)
+    _add_architecture(parser)
+    add("--cluster", default="", metavar="NAME", help="Cluster name (default: a generated name)")
+    add("--seed", type=int, metavar="SEED", help="Random seed for the nodes (default: random)")
+    add("--json", action="store_true", help="Print one line of JSON for each node that starts")
+    add(
+        "--allow-faults",
+        action="store_true",
+        help="Allow the fault command to inject network faults",
+    )
+    add(
+        "--exit-on-eof",
+        "--stdin-guard",
+        dest="stdin_guard",
+        action="store_true",
+        help="Stop the cluster when standard input is closed",
+    )
+    add(
+        "--rooms",
+        default="",
+        metavar="FILE",
+        help="Python file that defines custom types of rooms (named, stateful actors)",
+    )
+    add_log(parser)
+
+    parser = words.add("node", node, "Run a single node in the foreground")
+    if {"node", "completion"} & set(words.called[:2]):  # The defaults of a node are slow to import.
+        from cluster.__main__ import add_arguments
+
+        add_arguments(parser)
+
+
+def _add_profile(parser: Parser) -> None:
+    text = "Timing profile: demo detects failures quickly, and lan has longer timeouts for real networks (default: demo)"
+    parser.add_argument("--profile", choices=("demo", "lan"), default="demo", help=text)
+
+
+def _add_architecture(parser: Parser) -> None:
+    parser.add_argument(
+        "--architecture",
+        choices=ARCHITECTURES,
+        default="masterless",
+        metavar="NAME",
+        help=ARCHITECTURE_HELP,
+    )
+
+
+def demo(args: argparse.Namespace) -> int:
+    """Run the demo in the dashboard. With `--plain`, print lines of text instead. Text is also the
+    fallback if there is no terminal and `--serve` wasn't given.
+    """
+    from cluster.lab.lab_facts import LabError
+    from cluster.lab.options import DemoOptions
+
+    seed = args.seed if args.seed is not None else fresh_seed()
+    options = DemoOptions(
+        nodes=args.nodes, profile=args.profile, seed=seed, architecture=args.architecture
+    )
+    log = log_of(args)
+    try:
+        page = page_of(args, "demo", acts=True)
+        if page is None and (args.plain or not can_draw()):
+            from tui.cli.text.live_text import follow_demo
+
+            is_timed = args.lasting is not None
+            return run_async(follow_demo(options, print_and_log(log, ends=is_timed), args.lasting))
+        # Postpone garbage collection during the imports. The dashboard sets its own threshold
+        # later.
+        gc.set_threshold(200_000)
+        appearance = appearance_of(args)
+        from tui.app import run_demo as run_dashboard
+        from tui.dashboard.app import SWITCH
+
+        tutorial = getattr(args, "tutorial", None) if page is None and not args.lasting else None
+
+        def run_once() -> int:
+            with served():
+                return run_dashboard(
+                    options,
+                    args.lasting,
+                    page,
+                    appearance,
+                    on_view=log.observe if log else None,
+                    tutorial=tutorial is not None,
+                )
+
+        status = run_once()
+        return tutorial(appearance, run_once) if tutorial and status == SWITCH else status
+    except LabError as error:
+        raise CommandError(str(error), EXIT_FAILURE) from None
+
+
+def fresh_seed() -> int:
+    """Return a random seed that is short enough to type when repeating a run."""
+    return int.from_bytes(os.urandom(3), "big")
+
+
+def up(args: argparse.Namespace) -> int:
+    """Start a local cluster, and run it until it is interrupted."""
+    from cluster.lab.demo import UpCommand, UpOptions
+    from cluster.lab.lab_facts import LabError
+    from cluster.runtime.clock import now
+    from cluster.runtime.node_log import LineFile, log_line
+
+    options = UpOptions(
+        nodes=args.nodes,
+        profile=args.profile,
+        data=args.data,
+        cluster=args.cluster,
+        allow_faults=args.allow_faults,
+        stdin_guard=args.stdin_guard,
+        json=args.json,
+        seed=args.seed,
+        architecture=args.architecture,
+        log=os.path.abspath(args.log) if args.log else "",
+        rooms=os.path.abspath(args.rooms) if args.rooms else "",
+    )
+    file = LineFile(args.log) if args.log else None
+
+    def write_log(message: str) -> None:
+        if file is not None:
+            file.write(log_line(now(), "up", message))
+
+    def report(message: str) -> None:
+        warn(message)
+        write_log(message)
+
+    try:
+        return run_async(UpCommand(options, stream, report).run())
+    except LabError as error:
+        write_log(str(error))
+        raise CommandError(str(error), EXIT_FAILURE) from None
+    finally:
+        write_log("stopped all nodes and exited")
+
+
+def node(args: argparse.Namespace) -> int:
+    """Run one node in the foreground, like `python -m cluster`."""
+    from cluster.__main__ import options_from_args, run_node
+
+    return run_node(options_from_args(args))
+
+
+# --- Maelstrom, which exchanges JSON lines with a node on standard input and output ---------------
+
+WORKLOADS = ("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter")
+
+
+def add_maelstrom(words: Commands) -> None:
+    parser = words.add("maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness")
+    parser.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
+    parser.add_argument(
+        "--flush",
+        type=milliseconds,
+        default=20,
+        metavar="MS",
+        help="Minimum interval between broadcast batches to one peer, in milliseconds (default: 20)",
+    )
+    parser.add_argument(
+        "--topology",
+        choices=("own", "given"),
+        default="own",
+        help="Broadcast topology: 'own' builds a spanning tree, and 'given' uses the topology that Maelstrom supplies (default: own)",
+    )
+
+
+def maelstrom(args: argparse.Namespace) -> int:
+    from cluster.runtime.maelstrom import serve
+
+    return serve(args.workload, flush_ms=args.flush, follow_topology=args.topology == "given")

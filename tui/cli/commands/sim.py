@@ -1,0 +1,353 @@
+"""The `sim` command, which shows a simulated cluster in the dashboard or tests it under faults
+(`--check`).
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from tui.cli.argument_types import seconds, writable_directory, writable_file
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.options import (
+    ARCHITECTURE_HELP,
+    ARCHITECTURES,
+    JSON_HELP,
+    add_appearance,
+    add_serve,
+    appearance_of,
+    page_of,
+    served,
+)
+from tui.cli.parser import Commands, Parser
+from tui.terminal import can_draw
+
+if TYPE_CHECKING:
+    from cluster.sim.trial import TrialOrder
+
+SCHEDULES: Final = (
+    "calm",
+    "kills",
+    "pauses",
+    "partitions",
+    "lossy",
+    "disks",
+    "clocks",
+    "churn",
+    "swizzle",
+    "hell",
+    "vanish",
+    "multiply",
+    "forget",
+    "stuck",
+    "twins",
+    "outage",
+    "lost",
+    "steps",
+    "hangs",
+    "voters",
+)
+"""Copy of `cluster.sim.options.FaultsName`, which is too slow to import for `--help`."""
+NODES: Final = (3, 1_000)
+ROOMS_MAX: Final = 1_000
+NODES_SHOWN: Final = 5
+"""Default number of nodes in an interactive simulation."""
+ROOMS_SHOWN: Final = 8
+WATCHED_ALL: Final = 40
+"""As in `cluster.sim.interactive`."""
+SEEDS_MAX: Final = 1_000_000
+ENDS: Final = """\
+A simulation is deterministic: the same seed and options produce exactly the same run. To verify this,
+--check runs each seed a second time in a process with a different Python hash seed. The exit status is 1
+if an invariant is violated or the two runs differ.
+Five fault schedules reproduce the conditions of bug reports about the Elixir process registries Horde and Swarm:
+vanish (processes disappear after a network partition, horde#186), multiply (a process is duplicated as
+nodes are removed, horde#207), forget (state is lost after a network partition or a node failure, horde#161
+and swarm#47), stuck (the registry stops synchronising after many crashes, swarm#130) and twins (two copies of
+a process keep running after a network partition, swarm#86).
+"""
+
+
+def add(words: Commands) -> None:
+    command = words.add(
+        "sim", sim, "Run a simulated cluster in the dashboard, or test it under faults"
+    )
+    command.epilog = ENDS
+    add = command.add_argument
+    add(
+        "--check",
+        action="store_true",
+        help="Run the simulation without the dashboard and verify its invariants",
+    )
+    add(
+        "--seed",
+        type=world_seed,
+        metavar="SEED",
+        help="Random seed of the simulation (default: random)",
+    )
+    add(
+        "--seeds",
+        type=seed_range,
+        metavar="A..B",
+        help="Run every seed from A to B and print a summary (requires --check)",
+    )
+    add(
+        "--nodes",
+        type=world_size,
+        metavar="N",
+        help="Number of nodes, from 3 to 1000 (default: 5, or a random number from 5 to 9 with --check)",
+    )
+    add(
+        "--rooms",
+        type=room_count,
+        metavar="N",
+        help="Number of rooms (stateful actors) to open (default: 8, or a random number up to 60 with --check)",
+    )
+    add(
+        "--faults",
+        choices=SCHEDULES,
+        metavar="NAME",
+        help=f"Fault schedule: {', '.join(SCHEDULES)} (default: calm, or hell with --check)",
+    )
+    add(
+        "--for",
+        type=seconds,
+        dest="lasting",
+        metavar="SECONDS",
+        help="Duration of the fault schedule or the recording, in simulated seconds (default: 600, or 60 with --check or --record)",
+    )
+    add(
+        "--speed",
+        type=speed,
+        default=1.0,
+        metavar="FACTOR",
+        help="Simulation speed relative to real time, from 0.1 to 100 (default: 1)",
+    )
+    add("--architecture", choices=ARCHITECTURES, metavar="NAME", help=ARCHITECTURE_HELP)
+    add_serve(command)
+    add(
+        "--record",
+        type=Path,
+        metavar="FILE.rec",
+        help="Record the simulation to a new file instead of opening the dashboard",
+    )
+    add(
+        "--inject",
+        "--do",
+        dest="do",
+        action="append",
+        nargs="+",
+        metavar=("SECOND", "FAULT"),
+        help="Inject a fault at the given second of the recording. Requires --record, and can be repeated. "
+        "Examples: '5 kill n3', '9 start n3', '5 partition n1,n2', '15 heal', '5 lose 20%%', '5 slow n1 200ms'",
+    )
+    add(
+        "--episodes",
+        "--only",
+        dest="only",
+        type=numbers,
+        metavar="I,J",
+        help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
+    )
+    add(
+        "--once",
+        action="store_true",
+        help="Run each seed only once, which skips the determinism check",
+    )
+    add(
+        "--jobs",
+        type=jobs,
+        default=0,
+        metavar="N",
+        help="Number of worker processes for --seeds (default: the number of CPUs)",
+    )
+    add(
+        "--no-shrink",
+        action="store_true",
+        help="Do not search for a smaller set of faults that reproduces a failure",
+    )
+    add("--json", action="store_true", help=f"{JSON_HELP} (requires --check)")
+    _add_files(command)
+    add_appearance(command)
+
+
+def _add_files(command: Parser) -> None:
+    for name, type_, metavar, text in (
+        ("--history", writable_file, "FILE", "Write the history of client operations to FILE"),
+        (
+            "--elle",
+            writable_directory,
+            "DIR",
+            "Write the history of client operations to DIR, in the format of Jepsen's elle-cli",
+        ),
+        (
+            "--shiviz",
+            writable_file,
+            "FILE",
+            "Write the messages between nodes to FILE, in ShiViz log format",
+        ),
+    ):
+        command.add_argument(name, type=type_, metavar=metavar, help=f"{text} (requires --check)")
+
+
+class Files(NamedTuple):
+    """Output files of a simulation. None or an empty string disables a file."""
+
+    history: str | None = None
+    elle: str | None = None
+    shiviz: str | None = None
+
+
+def world_seed(text: str) -> int:
+    try:
+        seed = int(text)
+    except ValueError:
+        seed = -(2**64)
+    if not -(2**63) <= seed < 2**64:
+        raise argparse.ArgumentTypeError(
+            f"invalid seed {text!r}: must be a non-negative integer below 2^64"
+        )
+    return seed
+
+
+def seed_range(text: str) -> range:
+    """Parse an inclusive range of seeds, written as A..B."""
+    match = re.fullmatch(r"(\d{1,12})\.\.(\d{1,12})", text)
+    if match is None or not 0 <= int(match[2]) - int(match[1]) < SEEDS_MAX:
+        raise argparse.ArgumentTypeError(
+            f"invalid seed range {text!r}: use FIRST..LAST, for example 1..200"
+        )
+    return range(int(match[1]), int(match[2]) + 1)
+
+
+def world_size(text: str) -> int:
+    """Parse the number of simulated nodes."""
+    least, most = NODES
+    if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
+        raise argparse.ArgumentTypeError(
+            f"invalid number of nodes {text!r}: must be a whole number from {least} to {most}"
+        )
+    return int(text)
+
+
+def room_count(text: str) -> int:
+    """Parse the number of simulated rooms."""
+    if not (text.isascii() and text.isdigit() and int(text) <= ROOMS_MAX):
+        raise argparse.ArgumentTypeError(
+            f"invalid number of rooms {text!r}: must be between 0 and {ROOMS_MAX:,}"
+        )
+    return int(text)
+
+
+def speed(text: str) -> float:
+    """Parse the simulation speed, in simulated seconds per real second."""
+    if re.fullmatch(r"\d{1,3}(\.\d{1,3})?", text) is None or not 0.1 <= float(text) <= 100:
+        raise argparse.ArgumentTypeError(f"invalid speed {text!r}: must be between 0.1 and 100")
+    return float(text)
+
+
+def jobs(text: str) -> int:
+    """Parse the number of worker processes."""
+    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 256):
+        raise argparse.ArgumentTypeError(
+            f"invalid number of processes {text!r}: must be between 1 and 256"
+        )
+    return int(text)
+
+
+def numbers(text: str) -> tuple[int, ...]:
+    """Parse a comma-separated list of numbers that select a simulation's fault episodes. `none`
+    gives an empty tuple.
+    """
+    if text == "none":
+        return ()
+    if re.fullmatch(r"\d{1,6}(,\d{1,6})*", text) is None:
+        raise argparse.ArgumentTypeError(
+            f"invalid episode list {text!r}: use comma-separated numbers such as 3,7, or 'none'"
+        )
+    return tuple(int(part) for part in text.split(","))
+
+
+def sim(args: argparse.Namespace) -> int:
+    if not args.check:
+        return watch(args)
+    if args.record is not None or args.do is not None or args.architecture is not None:
+        message = "--check cannot be used with --record, --inject or --architecture"
+        raise CommandError(message, EXIT_USAGE)
+    if args.serve is not None or args.host is not None:
+        raise CommandError("--check cannot be used with --serve or --host", EXIT_USAGE)
+    args.faults = args.faults or "hell"
+    files = Files(args.history, args.elle, args.shiviz)
+    if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
+        message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
+        raise CommandError(message, EXIT_USAGE)
+    from tui.cli.commands.sim_check import TrialOutput, sweep, trial
+
+    output = TrialOutput(json=args.json, prog=args.prog)
+    if args.seeds is not None:
+        orders = [_order(args, seed) for seed in args.seeds]
+        fine = sweep(output, orders, jobs=args.jobs, twice=not args.once)
+        return EXIT_OK if fine else EXIT_FAILURE
+    from tui.cli.commands.run import fresh_seed
+
+    order = _order(args, args.seed if args.seed is not None else fresh_seed())
+    fine = trial(output, order, twice=not args.once, shrink=not args.no_shrink, files=files)
+    return EXIT_OK if fine else EXIT_FAILURE
+
+
+def watch(args: argparse.Namespace) -> int:
+    is_check = args.seeds is not None or args.only is not None or args.json
+    if is_check or any((args.history, args.elle, args.shiviz)):
+        raise CommandError(
+            "--seeds, --episodes, --json, --history, --elle and --shiviz require --check",
+            EXIT_USAGE,
+        )
+    recorded: Path | None = args.record
+    if recorded is None and args.do is not None:
+        raise CommandError("--inject requires --record FILE.rec", EXIT_USAGE)
+    if recorded is not None and args.serve is not None:
+        raise CommandError("--record cannot be used with --serve", EXIT_USAGE)
+    page = page_of(args, "sim", acts=True, simulated=True)
+    if recorded is None and page is None and not can_draw():
+        message = (
+            "the dashboard requires a terminal. To run without one, use --record FILE.rec or "
+            "--check."
+        )
+        raise CommandError(message, EXIT_USAGE)
+    from cluster.sim.interactive import Setup
+    from tui.app import run_sim
+    from tui.cli.commands.run import fresh_seed
+    from tui.sources.simulated import SimError
+
+    nodes = args.nodes or NODES_SHOWN
+    # A large simulation observes only some nodes, so its room list would be incomplete.
+    rooms = args.rooms if args.rooms is not None else ROOMS_SHOWN if nodes <= WATCHED_ALL else 0
+    lasting_us = int((args.lasting or (600.0 if recorded is None else 60.0)) * 1_000_000)
+    setup = Setup(
+        seed=args.seed if args.seed is not None else fresh_seed(),
+        nodes=nodes,
+        faults=args.faults or "calm",
+        lasting_us=lasting_us,
+        rooms=rooms,
+        architecture=args.architecture or "masterless",
+    )
+    if recorded is not None:
+        from tui.cli.commands.sim_recording import planned_faults, record_simulation
+
+        return record_simulation(
+            setup, recorded, lasting_us, planned_faults(args.do, lasting_us), args.prog
+        )
+    try:
+        with served():
+            return run_sim(setup, args.speed, page=page, appearance=appearance_of(args))
+    except SimError as error:
+        raise CommandError(str(error), EXIT_FAILURE) from None
+
+
+def _order(args: argparse.Namespace, seed: int) -> TrialOrder:
+    from cluster.sim.trial import TrialOrder as Order
+
+    lasting_us = int((args.lasting or 60.0) * 1_000_000)
+    return Order(seed, args.faults, lasting_us, args.nodes, args.only, args.rooms)

@@ -1,0 +1,418 @@
+"""Terminal output of `sim --check`: the options, progress, a summary and the command that
+reproduces a failure.
+
+With `--json`, standard output contains only the JSON document, and all other output goes to
+standard error. `cluster.sim.trial` runs the simulations.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import time
+from collections import deque
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.exports import elle_files, shiviz_log
+from cluster.config import SECOND
+from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.sim.clients import history_rows, jepsen_history
+from cluster.sim.options import REPORTED_FAILURE_NODES, WorldOptions
+from cluster.sim.schedules import draw_episodes
+from cluster.sim.simulator import START
+from cluster.sim.trial import (
+    HASH_SEEDS,
+    Broken,
+    Result,
+    RunDifference,
+    Shrink,
+    Sweep,
+    Trial,
+    TrialAnswer,
+    TrialOrder,
+    execute_trial_order,
+    first_difference,
+    options_of,
+    trial_worker,
+)
+from tui.cli.commands.sim import Files
+from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
+from tui.cli.output import show, warn
+from tui.dashboard.saving import replace_text
+from tui.fold.fold import KINDS, describe_fact
+from tui.terminal import can_draw
+
+TRACED_PER_S: Final = 20
+"""Maximum number of messages per second that each node traces. More would make the diagram
+unreadable.
+"""
+FACTS_MAX: Final = 40_000
+"""Maximum number of send and receive events in a trace. A longer trace keeps the latest events."""
+
+
+def _save(file: Path, text: str) -> None:
+    try:
+        replace_text(file, text)
+    except OSError as error:
+        raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
+
+
+def write_histories(folder: str, played: Trial) -> list[str]:
+    """Export a simulation's operations for the elle-cli consistency checker, with one file per
+    model. Return lines of text that describe the files.
+    """
+    directory = Path(folder)
+    directory.mkdir(parents=True, exist_ok=True)
+    lines: list[str] = []
+    for export in elle_files(jepsen_history(played.history)):
+        _save(directory / export.name, export.text)
+        omitted = (
+            f", {export.left_out:,} omitted because the model cannot express them"
+            if export.left_out
+            else ""
+        )
+        lines.append(
+            f"{directory / export.name}: {export.operations:,} operations{omitted}; "
+            f"check with elle-cli --model {export.model}"
+        )
+    return lines or [
+        f"{directory}: no files written, because the history has no operations that elle-cli can check"
+    ]
+
+
+def write_trace(path: str, options: WorldOptions) -> list[str]:
+    """Write the messages of a simulation as a ShiViz log, and return the lines that describe the
+    file.
+
+    Message tracing is normally disabled for speed, so this function runs the same seed again with
+    tracing enabled.
+    """
+    rerun = Trial(options)
+    rerun.world.config = replace(
+        rerun.world.config,
+        observe=replace(rerun.world.config.observe, traced_messages_per_s=TRACED_PER_S),
+    )
+    facts: deque[Fact] = deque(maxlen=FACTS_MAX)
+
+    def on_fact(fact: Fact) -> None:
+        if isinstance(fact.payload, MessageSent | MessageReceived):
+            facts.append(fact)
+
+    rerun.world.watchers.append(on_fact)
+    rerun.run()
+    _save(Path(path), shiviz_log(facts))
+    return [f"{path}: {len(facts):,} send and receive events for ShiViz"]
+
+
+PROGRESS_INTERVAL_S: Final = 1.0
+"""Seconds before the first progress update and between updates, on a terminal."""
+LOG_PROGRESS_INTERVAL_S: Final = 5.0
+"""Seconds between progress updates when standard error is not a terminal."""
+
+
+class TrialOutput:
+    """Prints results to standard output and progress to standard error."""
+
+    def __init__(self, *, json: bool, prog: str) -> None:
+        self.json = json
+        self.prog = prog
+        self._last_progress_at = time.monotonic()
+        self._is_terminal = can_draw(sys.stderr)
+        self._is_progress_visible = False
+
+    def say(self, *lines: str) -> None:
+        self._clear()
+        for line in lines:
+            (warn if self.json else show)(line)
+
+    def document(self, found: dict[str, Any]) -> None:
+        self._clear()
+        if self.json:
+            show(json.dumps(found, indent=2))
+
+    def progress(self, line: str) -> None:
+        """Print a progress line, unless the previous one was printed too recently."""
+        now = time.monotonic()
+        if now - self._last_progress_at < (
+            PROGRESS_INTERVAL_S if self._is_terminal else LOG_PROGRESS_INTERVAL_S
+        ):
+            return
+        self._last_progress_at = now
+        if self._is_terminal:
+            self._is_progress_visible = True
+            print(f"\r\x1b[K{line}", end="", file=sys.stderr, flush=True)
+        else:
+            warn(line)
+
+    def _clear(self) -> None:
+        if self._is_progress_visible:
+            self._is_progress_visible = False
+            print("\r\x1b[K", end="", file=sys.stderr, flush=True)
+
+
+# --- A single seed -------------------------------------------------------------------------------
+
+
+def trial(
+    output: TrialOutput, order: TrialOrder, *, twice: bool, shrink: bool, files: Files
+) -> bool:
+    """Simulate one seed and check its invariants. Return whether all checks passed."""
+    options = options_of(order)
+    _check_episode_numbers(options)
+    output.say(*options.lines(), f"{len(draw_episodes(options))} fault episodes")
+    worker = trial_worker(HASH_SEEDS[0]) if twice else None
+    try:
+        if worker is not None:
+            worker.send(order)
+        started_at = time.monotonic()
+        simulation = Trial(options)
+
+        def progress(done: int, total: int, messages: int) -> None:
+            output.progress(f"{done / SECOND:.0f} of {total / SECOND:g} s, {messages:,} messages")
+
+        result = simulation.run(progress)
+        took_s = time.monotonic() - started_at
+        if files.history:
+            _write_history(files.history, simulation)
+        local_result = TrialAnswer(result, tuple(simulation.world.marks))
+        difference = None
+        if worker is not None:
+            output.progress("repeating the seed in another process")
+            difference = first_difference(
+                order, local_result, worker.receive(), (execute_trial_order, worker.request)
+            )
+    finally:
+        if worker is not None:
+            worker.stop()
+    output.say(_summary(result, took_s))
+    if files.elle:
+        output.say(*write_histories(files.elle, simulation))
+    if files.shiviz:
+        output.say(*write_trace(files.shiviz, options))
+    if difference is not None:
+        output.say(*_difference_lines(difference, command(output.prog, order)))
+    shortest = (order, result)
+    if result.broken is not None:
+        shortest = _report_failure(output, order, result, shrink=shrink)
+    output.document(_document(output.prog, result, took_s, difference, shortest))
+    return result.broken is None and difference is None
+
+
+def _check_episode_numbers(options: WorldOptions) -> None:
+    """Raise an error if the user selected a fault episode that doesn't exist. Otherwise, the
+    simulation would pass without injecting the intended faults.
+    """
+    if options.only is None:
+        return
+    episode_count = len(draw_episodes(replace(options, only=None)))
+    absent = [number for number in options.only if not 1 <= number <= episode_count]
+    if absent:
+        valid_range = (
+            f"valid episodes are 1 to {episode_count}" if episode_count else "it has no episodes"
+        )
+        message = (
+            f"invalid --episodes: seed {options.seed} has no episode {absent[0]}; {valid_range}"
+        )
+        raise CommandError(message, EXIT_USAGE)
+
+
+def _write_history(path: str, simulation: Trial) -> None:
+    rows = history_rows(simulation.history)
+    _save(Path(path), "".join(json.dumps(row) + "\n" for row in rows))
+
+
+def _summary(result: Result, took_s: float) -> str:
+    check_count = sum(result.checked.values())
+    verdict = (
+        f"{check_count:,} checks passed" if result.broken is None else "an invariant was violated"
+    )
+    operations, room_calls = result.operations, result.spoken
+    rooms = ""
+    if result.options.rooms.count:
+        rooms = f"{room_calls['ok']:,} of {sum(room_calls.values()):,} room calls ok, "
+    return (
+        f"seed {result.options.seed}: {verdict}; {result.virtual_us / SECOND:.1f} virtual s, "
+        f"{result.messages:,} messages, {result.messages / max(took_s, 1e-9):,.0f} messages/s, "
+        f"{operations['ok']:,} of {sum(operations.values()):,} operations ok, "
+        f"{rooms}digest {result.digest}"
+    )
+
+
+def command(prog: str, order: TrialOrder) -> str:
+    """Return the command line that reproduces a simulation."""
+    nodes = f" --nodes {order.nodes}" if order.nodes is not None else ""
+    rooms = f" --rooms {order.rooms}" if order.rooms is not None else ""
+    only = ""
+    if order.only is not None:
+        only = f" --episodes {','.join(map(str, order.only)) or 'none'}"
+    lasting = f"{order.lasting_us / SECOND:g}s"
+    return f"{prog} sim --seed {order.seed}{nodes}{rooms} --faults {order.faults} --for {lasting}{only} --check"
+
+
+# --- Invariant violations ------------------------------------------------------------------------
+
+
+def _report_failure(
+    output: TrialOutput, order: TrialOrder, result: Result, *, shrink: bool
+) -> tuple[TrialOrder, Result]:
+    broken = result.broken
+    assert broken is not None
+    output.say("", f"invariant violated ({broken.judge}): {broken.sentence}")
+    if shrink:
+
+        def on_better(tries: int, best: Result) -> None:
+            span = best.options.lasting_us / SECOND
+            output.progress(
+                f"shrinking: {tries} attempts, best so far has {len(best.episodes)} "
+                f"episodes in {span:g} s"
+            )
+
+        search = Shrink(order, result, lambda tried: execute_trial_order(tried).result, on_better)
+        order, result = search.search()
+        order = replace(order, nodes=result.options.nodes, rooms=result.options.rooms.count)
+        output.say("", f"shortest failing run found in {search.tries} attempts:")
+    output.say(*_trace_lines(result), "", f"to reproduce: {command(output.prog, order)}")
+    return order, result
+
+
+def _trace_lines(result: Result) -> list[str]:
+    broken = result.broken
+    assert broken is not None
+    lines = [f"  {line}" for line in result.options.lines()]
+    lines += [f"  {episode.line()}" for episode in result.episodes] or [
+        "  the failure occurs without any fault episode"
+    ]
+    facts = [line for fact in broken.facts if (line := _fact_line(fact))]
+    if facts:
+        lines += [
+            "events before the violation, in seconds since the start of the simulation:",
+            *facts,
+        ]
+    return [*lines, f"  {broken.at_us / SECOND:9.3f}  {broken.judge}: {broken.sentence}"]
+
+
+def _fact_line(fact: Fact) -> str:
+    event = None if KINDS[type(fact.payload)].gathered else describe_fact(fact)
+    return f"  {(fact.at - START) / SECOND:9.3f}  {fact.node:4} {event.text}" if event else ""
+
+
+def _difference_lines(difference: RunDifference, command_line: str) -> list[str]:
+    return [
+        "",
+        f"not deterministic: digests {difference.digests[0]} and {difference.digests[1]}; the two "
+        f"runs diverge at input {difference.index}:",
+        f"  {difference.lines[0][:400]}",
+        f"  {difference.lines[1][:400]}",
+        f"to reproduce: {command_line}",
+    ]
+
+
+def _document(
+    prog: str,
+    result: Result,
+    took_s: float,
+    difference: RunDifference | None,
+    shortest: tuple[TrialOrder, Result],
+) -> dict[str, Any]:
+    broken = result.broken
+    return {
+        "seed": result.options.seed,
+        "fine": broken is None and difference is None,
+        "options": result.options.lines(),
+        "episodes": [episode.line().strip() for episode in result.episodes],
+        "virtual_s": result.virtual_us / SECOND,
+        "seconds": round(took_s, 3),
+        "messages": result.messages,
+        "messages_per_s": round(result.messages / max(took_s, 1e-9)),
+        "digest": result.digest,
+        "operations": result.operations,
+        "rooms": result.options.rooms.count,
+        "rooms_calls": result.spoken,
+        "checks": result.checked,
+        "recovered_s": {stage: us / SECOND for stage, us in result.recovered_us.items()},
+        "broken": _violation_document(broken),
+        "parted": None
+        if difference is None
+        else {"input": difference.index, "lines": difference.lines},
+        "shortest": None
+        if broken is None
+        else {
+            "command": command(prog, shortest[0]),
+            "episodes": [episode.line().strip() for episode in shortest[1].episodes],
+            "broken": _violation_document(shortest[1].broken),
+        },
+    }
+
+
+def _violation_document(broken: Broken | None) -> dict[str, Any] | None:
+    if broken is None:
+        return None
+    return {"judge": broken.judge, "sentence": broken.sentence, "at_s": broken.at_us / SECOND}
+
+
+# --- Multiple seeds ------------------------------------------------------------------------------
+
+
+def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bool) -> bool:
+    """Simulate many seeds, continuing after failures, and list the seeds that failed. Return
+    whether all seeds passed.
+
+    On Ctrl-C, print the progress and the failures so far, and then raise `KeyboardInterrupt`.
+    """
+    first = orders[0]
+    count = jobs or os.cpu_count() or 1
+    seeds = f"seeds {first.seed}..{orders[-1].seed}"
+    each = "each twice under different hash seeds" if twice else "each once"
+    size = first.nodes or REPORTED_FAILURE_NODES.get(first.faults)
+    default_size = "3 or 5" if first.faults == "voters" else "5 to 9"
+    nodes = f"{size or default_size} nodes"
+    span = f"{first.lasting_us / SECOND:g} s"
+    started_at = time.monotonic()
+    done, messages, virtual, failures = 0, 0, 0, list[dict[str, Any]]()
+    interrupted = False
+    try:
+        output.say(f"{seeds}, faults {first.faults}, {nodes}, {span}, {each}, {count} processes")
+        with Sweep(count, twice=twice) as workers:
+            for order, answer, difference in workers.play(orders):
+                done += 1
+                messages += answer.result.messages
+                virtual += answer.result.virtual_us
+                if (reason := _failure_reason(answer, difference)) is not None:
+                    command_line = command(output.prog, order)
+                    failures.append({"seed": order.seed, "why": reason, "command": command_line})
+                    output.say(f"seed {order.seed} failed ({reason})", f"  {command_line}")
+                output.progress(f"{done} of {len(orders)} seeds, {len(failures)} failed")
+    except KeyboardInterrupt:
+        interrupted = True
+    took_s = time.monotonic() - started_at
+    if interrupted and failures:
+        output.say("failed so far:", *(f"  {each['command']}" for each in failures))
+    completed = f"interrupted after {done} of {len(orders)}" if interrupted else f"{done}"
+    output.say(
+        f"{completed} seeds, {len(failures)} failed; {virtual / SECOND:,.0f} virtual s in "
+        f"{took_s:.1f} s, {messages:,} messages"
+    )
+    output.document(
+        {
+            "fine": not failures and not interrupted,
+            "interrupted": interrupted,
+            "seeds": done,
+            "virtual_s": virtual / SECOND,
+            "seconds": round(took_s, 3),
+            "messages": messages,
+            "broken": failures,
+        }
+    )
+    if interrupted:
+        raise KeyboardInterrupt
+    return not failures
+
+
+def _failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:
+    if (broken := answer.result.broken) is not None:
+        return f"{broken.judge}: {broken.sentence}"
+    return None if difference is None else "two runs of the same seed produced different results"

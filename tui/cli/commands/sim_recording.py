@@ -1,0 +1,176 @@
+"""`sim --record FILE.rec`: records a simulation with faults injected at specified times.
+
+The simulation runs as fast as possible, without a dashboard. The same arguments always produce the
+same recording.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from tui.cli.argument_types import seconds
+from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.output import say, warn
+
+if TYPE_CHECKING:
+    from cluster.sim.interactive import ManualFault, Setup, WatchAnswer, WatchSession
+    from tui.recording.writer import Recorder
+
+BATCH_US: Final = 50_000
+"""Simulated time whose events are written to the recording as one batch, in microseconds."""
+BATCH_TIMEOUT_US: Final = 3_600_000_000
+"""Wall-clock limit for simulating one batch, in microseconds. The limit is very high, because a
+batch that ended early on a busy machine would make the recording non-deterministic.
+"""
+
+
+class PlannedFault(NamedTuple):
+    """A fault command from `--inject`, and its time in microseconds since the start of the
+    simulation.
+    """
+
+    at_us: int
+    text: str
+
+
+def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[PlannedFault]:
+    """Parse the arguments of each `--inject` option, such as `5 kill n3`, and sort the faults by
+    time.
+
+    The arguments may be quoted as one string. Raises `CommandError` if a time is invalid.
+    """
+    planned: list[PlannedFault] = []
+    for arguments in asked or []:
+        time_text, _, text = " ".join(arguments).strip().partition(" ")
+        try:
+            at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(seconds(time_text) * 1e6)
+        except argparse.ArgumentTypeError:
+            message = f"--inject {time_text} {text}".rstrip()
+            raise CommandError(
+                f"{message}: the first argument must be a time in seconds, for example --inject "
+                "5 kill n3",
+                EXIT_USAGE,
+            ) from None
+        if at_us >= lasting_us:
+            message = (
+                f"--inject {time_text} {text}: the simulation ends after {lasting_us / 1e6:g} s. "
+                "Use an earlier time, or increase --for."
+            )
+            raise CommandError(message, EXIT_USAGE)
+        planned.append(PlannedFault(at_us, text))
+    return sorted(planned, key=lambda fault: fault.at_us)
+
+
+def record_simulation(
+    setup: Setup, path: Path, lasting_us: int, planned: list[PlannedFault], prog: str
+) -> int:
+    """Run a simulation and record its events in `path`. Print each injected fault with its time."""
+    from cluster.sim.interactive import WatchSession as Session
+    from cluster.sim.simulator import START
+    from tui.cli.text.live_text import cannot_create, disk_refused, progress
+    from tui.recording.writer import Recorder as Writing
+
+    faults = [
+        (planned_fault, _parse_fault(planned_fault, setup, planned)) for planned_fault in planned
+    ]
+    if path.exists():
+        raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
+    session = Session(setup)
+    try:
+        recorder = Writing(path, "sim", START, "sim")
+    except OSError as error:
+        raise cannot_create(path, error) from None
+    try:
+        with recorder:
+            world = _RecordedSimulation(session, recorder, START, START + lasting_us)
+            for planned_fault, fault in faults:
+                world.play(START + planned_fault.at_us)
+                world.inject(planned_fault, fault)
+            world.play(START + lasting_us)
+    except OSError as error:
+        raise disk_refused(path, recorder, error, prog) from None
+    except KeyboardInterrupt:
+        if recorder.written:
+            summary = progress(recorder, recorder.view.at)
+            say(f"{path}: {summary}; interrupted before the end of the simulation")
+        elif recorder.file_fate == "":
+            path.unlink(missing_ok=True)
+        raise
+    say(f"{path}: {progress(recorder, world.now)}, seed {setup.seed}")
+    export_s = min(20, lasting_us // 1_000_000)
+    quoted_path = shlex.quote(str(path))
+    page_path = shlex.quote(str(path.with_suffix(".html")))
+    say(
+        f"To view the recording, run: {prog} replay {quoted_path} (add --export {page_path} --for {export_s} "
+        "to create a web page)"
+    )
+    return EXIT_OK
+
+
+def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> ManualFault:
+    """Parse a fault command with the syntax of the dashboard's command line. Raises `CommandError`
+    if the command is not a valid fault.
+    """
+    from cluster.faults import ORDERS
+    from cluster.membership.members import NodeId
+    from cluster.sim.faults import node_names
+    from cluster.sim.interactive import ManualFault as Fault
+    from tui.commands import InjectFault, InvalidCommandError, PressKey, parse_command
+    from tui.view.model import ClusterView, NodeView
+
+    added = sum(other.text.strip() == "add" for other in planned if other.at_us <= requested.at_us)
+    names = [NodeId(name) for name in node_names(setup.nodes + added)]
+    view = ClusterView(nodes={name: NodeView(name) for name in names})
+    try:
+        match parse_command(requested.text, view):
+            case InjectFault(order, nodes, amount):
+                amounts = [str(amount)] if order in ("lose", "slow") else []
+                return Fault(order, ",".join([*nodes, *amounts]))
+            case PressKey(action) if action in ORDERS:
+                return Fault(ORDERS[action])
+            case _:
+                reason = "this command does not inject a fault"
+    except InvalidCommandError as error:
+        reason = str(error)
+    raise CommandError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}", EXIT_USAGE)
+
+
+class _RecordedSimulation:
+    def __init__(self, session: WatchSession, recorder: Recorder, begin: int, end: int) -> None:
+        from tui.cli.progress import ProgressBar
+
+        self.now = begin
+        """Current simulated time, in microseconds."""
+        self._session = session
+        self._recorder = recorder
+        self._begin, self._end = begin, end
+        self._bar = ProgressBar("s")
+
+    def play(self, until: int) -> None:
+        from cluster.sim.interactive import Play
+
+        try:
+            while self.now < until:
+                self._record_response(
+                    self._session.answer(Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US))
+                )
+                done, total = self.now - self._begin, self._end - self._begin
+                self._bar.show(done // 1_000_000, max(1, total // 1_000_000), "")
+        finally:
+            self._bar.clear()
+
+    def inject(self, planned: PlannedFault, fault: ManualFault) -> None:
+        response = self._session.answer(fault)
+        self._record_response(response)
+        if response.refused:
+            warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")
+        else:
+            say(f"{planned.at_us / 1e6:g} s  {response.said}")
+
+    def _record_response(self, response: WatchAnswer) -> None:
+        self.now = response.now
+        self._recorder.observe(response.facts, response.now)

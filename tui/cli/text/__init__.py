@@ -1,0 +1,1 @@
+"""Lays out the results of the commands as text and JSON."""

@@ -1,0 +1,183 @@
+"""Text and JSON output of `flow`: the queue length, throughput and dropped items of each stage.
+
+Each node knows only the queues of its own stages, so the command queries all nodes. Throughput is
+calculated from two consecutive polls.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from cluster.membership.members import NodeId
+from tui.draw.sparkline import spark
+from tui.status.text.event_log import WAYS
+from tui.view.format import counted, duration, joined
+
+HISTORY_MAX: Final = 30
+"""Number of polls that a queue's sparkline shows."""
+
+STAGE_METRICS: Final = (
+    "queue", "longest", "limit", "entered", "left", "refused", "lost", "waiting", "waited_us",
+    "asked", "granted", "p50_us", "p99_us",
+)  # fmt: skip
+
+
+def merge_flows(answers: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
+    """Merge the `/flows` responses of all nodes into the document for `flow --json`.
+
+    A response of None means that the node is unreachable. The field names of the document are a
+    stable interface.
+    """
+    latest: dict[str, dict[str, Any]] = {}
+    rows: dict[tuple[str, str, str], dict[str, Any]] = {}
+    for node, response in answers.items():
+        if response is None:
+            continue
+        for flow in response["flows"]:
+            known = latest.get(flow["name"])
+            order = (flow["version"], flow["by"])
+            if known is None or order > (known["version"], known["by"]):
+                latest[flow["name"]] = flow
+        for row in response["stages"]:
+            rows[row["flow"], row["stage"], node] = row
+    return {
+        "flows": [_flow(latest[name], rows, answers) for name in sorted(latest)],
+        "silent": [node for node, response in answers.items() if response is None],
+    }
+
+
+def stalled_pipelines(found: dict[str, Any]) -> list[str]:
+    """Return the names of the running pipelines that have a stage on an unreachable node."""
+    return [flow["name"] for flow in found["flows"] if flow["stalled_at"]]
+
+
+def queued_items(found: dict[str, Any], name: str) -> int:
+    """Return the number of items queued in a pipeline, counting only the stages on reachable nodes."""
+    matching = [flow for flow in found["flows"] if flow["name"] == name]
+    return sum(s["now"]["queue"] for flow in matching for s in flow["stages"] if s["now"])
+
+
+def _flow(
+    flow: dict[str, Any],
+    rows: dict[tuple[str, str, str], dict[str, Any]],
+    answers: dict[str, dict[str, Any] | None],
+) -> dict[str, Any]:
+    stages: list[dict[str, Any]] = []
+    for spec in flow["stages"]:
+        row = rows.get((flow["name"], spec["name"], spec["node"]))
+        metrics = {name: row[name] for name in STAGE_METRICS} if row is not None else None
+        stages.append(
+            {"name": spec["name"], "kind": spec["kind"], "node": spec["node"], "now": metrics}
+        )
+    copied_fields = (
+        "name",
+        "way",
+        "by",
+        "stopped",
+        "max_demand",
+        "min_demand",
+        "queue_max",
+        "lasting_us",
+    )
+    missing = {s["node"]: None for s in stages if answers.get(s["node"]) is None}
+    return {
+        **{name: flow[name] for name in copied_fields},
+        "stalled_at": [] if flow["stopped"] else list(missing),
+        "ended": None if flow["stopped"] else _final_counts(flow, [s["now"] for s in stages]),
+        "stages": stages,
+    }
+
+
+def _final_counts(flow: dict[str, Any], rows: list[dict[str, Any] | None]) -> dict[str, int] | None:
+    """Return the final item counts of a finished pipeline, or None if it hasn't finished.
+
+    The counts cover only the time since each node last started.
+    """
+    known = [row for row in rows if row is not None]
+    if not flow["lasting_us"] or len(known) < len(rows):
+        return None
+    total = flow["lasting_us"] * flow["stages"][0]["rate_per_s"] // 1_000_000
+    arrived = known[0]["entered"] + known[0]["refused"]
+    if arrived < total or any(row["queue"] or row["waiting"] for row in known):
+        return None
+    refused, lost = (sum(row[name] for row in known) for name in ("refused", "lost"))
+    return {"arrived": arrived, "done": known[-1]["left"], "refused": refused, "lost": lost}
+
+
+class PipelineWatch:
+    """The state of a pipeline display that refreshes periodically. It remembers earlier polls, so
+    that it can show queue history and throughput.
+    """
+
+    def __init__(self) -> None:
+        self._queues: dict[tuple[str, str], list[float | None]] = {}
+        self._left: dict[tuple[str, str], int] = {}
+        self._at = 0
+
+    def text(self, found: dict[str, Any], now: int) -> list[str]:
+        """Record a poll taken at `now` (in microseconds), and format it as lines of text."""
+        elapsed_us, self._at = (now - self._at if self._at else 0), now
+        running = [flow for flow in found["flows"] if not flow["stopped"]]
+        if not running:
+            return [
+                *self._unreachable_lines(found),
+                "No pipelines are running. To start one, use `flow ADDRESS start NAME --on "
+                "NODE NODE...`.",
+            ]
+        lines: list[str] = []
+        for flow in running:
+            lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_state_suffix(flow)}")
+            lines += [self._stage(flow, stage, elapsed_us) for stage in flow["stages"]]
+        return [*self._unreachable_lines(found), *lines]
+
+    def _unreachable_lines(self, document: dict[str, Any]) -> list[str]:
+        return [f"{node} is not responding." for node in document["silent"]]
+
+    def _stage(self, flow: dict[str, Any], stage: dict[str, Any], elapsed_us: int) -> str:
+        row, key = stage["now"], (flow["name"], stage["name"])
+        queues = self._queues.setdefault(key, [])
+        queues.append(None if row is None else row["queue"])
+        del queues[:-HISTORY_MAX]
+        head = f"  {stage['name']:<12} {stage['kind']:<8} {stage['node']:<6}"
+        if row is None:
+            self._left.pop(key, None)
+            unreachable = stage["node"] in flow["stalled_at"]
+            return f"{head} {'not responding' if unreachable else 'pipeline definition not received yet'}"
+        limit = f"of {row['limit']:,}"
+        parts = [f"{head} queue {row['queue']:>7,} {limit:<10}"]
+        before = self._left.get(key)
+        if before is not None and elapsed_us > 0 and row["left"] >= before:
+            parts.append(f"{(row['left'] - before) * 1e6 / elapsed_us:,.0f}/s")
+        self._left[key] = row["left"]
+        parts += _overload_notes(row)
+        if row["p99_us"]:
+            parts.append(f"p99 {duration(row['p99_us'])}")
+        if len(queues) > 1:
+            top = max([queue for queue in queues if queue is not None], default=0.0)
+            parts.append(spark(queues, top or 1.0, "block"))
+        return "  ".join(parts)
+
+
+def _state_suffix(flow: dict[str, Any]) -> str:
+    ended = flow["ended"]
+    if flow["stalled_at"]:
+        nodes = joined([NodeId(node) for node in flow["stalled_at"]])
+        predicate = "is not responding" if len(flow["stalled_at"]) == 1 else "are not responding"
+        return f"  STALLED: the pipeline is blocked because {nodes} {predicate}"
+    if ended is None:
+        return ""
+    rest = [f"{ended[outcome]:,} {outcome}" for outcome in ("refused", "lost") if ended[outcome]]
+    counts = [f"{ended['done']:,} of {counted(ended['arrived'], 'item')} processed", *rest]
+    return f"  FINISHED: {', '.join(counts)}"
+
+
+def _overload_notes(row: dict[str, Any]) -> list[str]:
+    parts: list[str] = []
+    if row["waiting"]:
+        waited = duration(row["waited_us"])
+        parts.append(f"{counted(row['waiting'], 'item')} waiting at the source for {waited}")
+    if row["refused"]:
+        parts.append(f"{row['refused']:,} refused")
+    if row["lost"]:
+        parts.append(f"{row['lost']:,} lost")
+    return parts

@@ -1,0 +1,256 @@
+"""Text and JSON output of `incidents`.
+
+Incidents are derived from the nodes' event history (`GET /record`) by the same function that the
+dashboard and the simulator use, and are listed oldest first. The JSON field names are a stable
+interface, but the text may change.
+
+Nodes don't know when a peer was killed or paused, so an incident starts at the last message
+received from that peer. A dashboard that injected the fault shows the exact time instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.analysis.incident_stages import Incident, IncidentStage, MilestoneName, StageName
+from cluster.analysis.incidents import IncidentLog, advance
+from cluster.facts import FactId, SnapshotTaken
+from cluster.membership.members import NodeId
+from tui.cli.cluster_queries import NodeRecords
+from tui.cli.text.status_text import clock, table
+from tui.fold.fold import fold
+from tui.status.health.secrets import find_secret_mismatch
+from tui.status.state.agreement import agreement
+from tui.status.text.incident_text import stage_count, summary, what_happened
+from tui.view.format import counted, duration
+from tui.view.model import ClusterView
+
+State = Literal["pending", "open", "done", "overtaken", "skipped"]
+"""State of a recovery stage. `overtaken` means that a later event ended the stage before it
+completed.
+"""
+CAUSES_SHOWN = 2
+
+
+class StageDocument(Struct, frozen=True):
+    """One recovery stage of an incident. Timestamps are microseconds since the Unix epoch, or 0 if
+    not yet reached.
+    """
+
+    name: StageName
+    state: State
+    began: int
+    ended: int
+    took_us: int
+    """Duration of the stage in microseconds, or the elapsed time if it is still open."""
+    witness: NodeId
+    """Name of the node that observed the stage."""
+    causes: tuple[FactId, ...]
+    """The (node, epoch, sequence number) of each event that started or ended the stage."""
+    waiting_on: str
+    due: int
+    count: int
+
+
+class MilestoneDocument(Struct, frozen=True):
+    """A notable moment during a node failure, as it appears in the JSON output. `at` is 0 if that
+    moment hasn't occurred.
+    """
+
+    name: MilestoneName
+    at: int
+    witness: NodeId
+    causes: tuple[FactId, ...]
+    count: int
+
+
+class IncidentDocument(Struct, frozen=True):
+    """One failure of a node process, with the stages of its recovery."""
+
+    subject: NodeId
+    epoch: int
+    fault: str
+    open: bool
+    summary: str
+    began: int
+    ended: int
+    took_us: int
+    false_alarm: bool
+    interrupted: bool
+    """Whether the node returned and failed again before recovery finished. The second failure is a
+    separate incident.
+    """
+    confirmed: bool
+    stages: list[StageDocument]
+    milestones: list[MilestoneDocument]
+
+
+class IncidentsDocument(Struct, frozen=True):
+    """The output of `incidents --json`."""
+
+    at: int
+    open: int
+    """Number of incidents that are still open."""
+    reporting: list[NodeId]
+    silent: list[NodeId]
+    """Names of the nodes that didn't respond."""
+    forgotten: dict[NodeId, int]
+    """Number of old events that each node has discarded from its history."""
+    incidents: list[IncidentDocument]
+    cause: str = ""
+    """Reason why running nodes cannot rejoin the cluster, such as a mismatched secret. Empty if
+    unknown.
+    """
+
+
+def incidents(records: NodeRecords, now: int) -> IncidentsDocument:
+    """Build the document for `incidents --json` from the nodes' event history."""
+    log = IncidentLog()
+    for fact in records.facts:
+        log = advance(log, fact)
+    view = fold(ClusterView(), [f for f in records.facts if isinstance(f.payload, SnapshotTaken)])
+    secret = find_secret_mismatch(view, agreement(view, now), now)
+    documents = [
+        _incident(incident, now) for incident in sorted(log.incidents, key=lambda i: i.began)
+    ]
+    return IncidentsDocument(
+        at=now,
+        open=sum(1 for incident in documents if incident.open),
+        reporting=records.reporting,
+        silent=records.silent,
+        forgotten=records.forgotten,
+        incidents=documents,
+        cause=secret.clause.text if secret is not None else "",
+    )
+
+
+def _incident(incident: Incident, now: int) -> IncidentDocument:
+    return IncidentDocument(
+        subject=incident.subject,
+        epoch=incident.epoch,
+        fault=incident.fault,
+        open=not incident.ended,
+        summary=f"{incident.subject} {what_happened(incident)}: {summary(incident, now)}",
+        began=incident.began,
+        ended=incident.ended,
+        took_us=(incident.ended or max(now, incident.began)) - incident.began,
+        false_alarm=incident.false_alarm,
+        interrupted=incident.interrupted,
+        confirmed=incident.confirmed,
+        stages=[_stage(stage, now) for stage in incident.stages],
+        milestones=[
+            MilestoneDocument(m.name, m.at, m.witness, m.causes, m.count)
+            for m in incident.milestones
+        ],
+    )
+
+
+def _stage(stage: IncidentStage, now: int) -> StageDocument:
+    return StageDocument(
+        name=stage.name,
+        state=_state(stage),
+        began=stage.began,
+        ended=stage.ended,
+        took_us=(stage.ended or max(now, stage.began)) - stage.began if stage.began else 0,
+        witness=stage.witness,
+        causes=stage.causes,
+        waiting_on=stage.waiting_on,
+        due=stage.due,
+        count=stage.count,
+    )
+
+
+def _state(stage: IncidentStage) -> State:
+    if stage.skipped:
+        return "skipped"
+    if stage.ended:
+        return "overtaken" if stage.overtaken else "done"
+    return "open" if stage.began else "pending"
+
+
+# --- Text output ---------------------------------------------------------------------------------
+
+
+def incidents_text(said: IncidentsDocument) -> list[str]:
+    """Format each incident with its stages, oldest first, followed by warnings about missing
+    history.
+    """
+    lines = [said.cause, ""] if said.cause else []
+    for incident in said.incidents:
+        lines += [f"{clock(incident.began)}  {incident.summary}", *_rows(incident), ""]
+    if not said.incidents:
+        lines.append("No incidents recorded.")
+    elif said.open:
+        lines.append(f"{said.open} of {counted(len(said.incidents), 'incident')} still open.")
+    else:
+        lines.append(f"{counted(len(said.incidents), 'incident')} recorded, none still open.")
+    lines += [
+        f"{name} is not responding, so its event history is not included." for name in said.silent
+    ]
+    lines += [
+        f"{name} has discarded {count:,} older events, so earlier incidents might be missing."
+        for name, count in said.forgotten.items()
+    ]
+    return lines
+
+
+def _rows(incident: IncidentDocument) -> list[str]:
+    """Format the stages and milestones in chronological order, followed by the stages that haven't
+    started.
+    """
+    past = [(m.at, _milestone_row(incident, m)) for m in incident.milestones if m.at]
+    past += [(s.began, _stage_row(incident, s)) for s in incident.stages if s.began]
+    past.sort(key=lambda row: row[0])
+    return table([
+        ["", "stage", "began", "took", "witness", "because of"],
+        *(row for _, row in past),
+        *(_stage_row(incident, s) for s in incident.stages if not s.began and s.state != "skipped"),
+    ])  # fmt: skip
+
+
+def _milestone_row(incident: IncidentDocument, milestone: MilestoneDocument) -> list[str]:
+    counts = f", {milestone.count} in total" if milestone.count > 1 else ""
+    details = _format_causes(milestone.causes) + counts
+    return [
+        "",
+        f"· {milestone.name}",
+        _format_offset(incident, milestone.at),
+        "",
+        milestone.witness,
+        details,
+    ]
+
+
+def _format_offset(incident: IncidentDocument, at: int) -> str:
+    return f"+{(at - incident.began) / 1e6:.3f} s" if at else ""
+
+
+def _stage_row(incident: IncidentDocument, stage: StageDocument) -> list[str]:
+    return [
+        "",
+        stage.name,
+        _format_offset(incident, stage.began),
+        duration(stage.took_us, minutes=False) if stage.began else "",
+        stage.witness,
+        _stage_details(stage),
+    ]
+
+
+def _stage_details(stage: StageDocument) -> str:
+    """Describe the events that caused a stage, or what the stage is waiting for."""
+    if stage.state in ("open", "pending"):
+        waiting = f"waiting for {stage.waiting_on}" if stage.waiting_on else "waiting"
+        return waiting if stage.state == "open" or stage.waiting_on else ""
+    parts = [_format_causes(stage.causes)]
+    if stage.count:
+        parts.append(stage_count(IncidentStage(stage.name, count=stage.count)))
+    if stage.state == "overtaken":
+        parts.append("overtaken")
+    return ", ".join(part for part in parts if part)
+
+
+def _format_causes(causes: Sequence[FactId]) -> str:
+    return " ".join(f"{node}#{seq}" for node, _, seq in causes[:CAUSES_SHOWN])

@@ -1,0 +1,136 @@
+"""Text and JSON output of `ring` for an external system with named rings."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from typing import Any
+
+from msgspec.structs import asdict
+
+from cluster.membership.members import NodeId
+from cluster.observed import ObservedRing
+from tui.cli.errors import EXIT_USAGE, CommandError
+from tui.cli.text.observed_report import ring_line, ring_status
+from tui.cli.text.text_layout import table
+from tui.status.state.observed import (
+    availability,
+    format_position,
+    percent,
+    place_key,
+    plural,
+    range_bounds,
+)
+from tui.view.key_hashes import KEY_HASHES, key_problem
+from tui.view.model import ClusterView
+from tui.view.ring_ranges import owners_of, range_counts
+
+
+def chosen_rings(view: ClusterView, name: str | None) -> list[ObservedRing]:
+    """Return the rings that have the given name, or all rings if `name` is None. Raise CommandError
+    if no ring matches.
+    """
+    rings = view.observed.rings
+    chosen = [ring for ring in rings if name is None or name in ring.names]
+    if not chosen:
+        known = [each for ring in rings for each in ring.names]
+        listed = ", ".join(known[:10]) + ", ..." * (len(known) > 10)
+        scope = f"the {len(known):,} listed of {view.observed.ring_total:,} rings"
+        where = f" among {scope}" if len(known) < view.observed.ring_total else ""
+        raise CommandError(f"no ring is named {name!r}{where}. Choose from: {listed}", EXIT_USAGE)
+    return chosen
+
+
+def check_key(rings: Sequence[ObservedRing], key: str | None) -> None:
+    """Raise CommandError if `key` is invalid for all of these rings."""
+    problems = [key_problem(ring.layout.hash_function, key) for ring in rings if key is not None]
+    if problems and all(problems):
+        raise CommandError(f"invalid --key: {problems[0]}", EXIT_USAGE)
+
+
+def rings_json(view: ClusterView, now: int, name: str | None, key: str | None) -> dict[str, Any]:
+    """Return the status of each selected ring as JSON data. If `key` is given, include the key's
+    location on each ring. Otherwise, include each ring's exact ranges.
+    """
+    rings: list[dict[str, Any]] = []
+    chosen = chosen_rings(view, name)
+    check_key(chosen, key)
+    for ring in chosen:
+        layout, entry = ring.layout, asdict(ring_status(view, now, ring))
+        if key is None:
+            entry["owners"] = [_range_json(ring, index) for index in range(len(layout.ends))]
+        elif not key_problem(layout.hash_function, key) and (place := place_key(layout, key)):
+            entry["key"] = {
+                "key": key,
+                "position": place.position,
+                **_range_json(ring, place.range),
+            }
+        else:
+            entry["key"] = None
+        rings.append(entry)
+    return {"rings": rings, "ring_count": view.observed.ring_total}
+
+
+def _range_json(ring: ObservedRing, index: int) -> dict[str, Any]:
+    first, last = range_bounds(ring.layout, index)
+    return {"first": first, "last": last, "owners": list(owners_of(ring.layout, index))}
+
+
+def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -> list[str]:
+    """Return lines that describe each ring and the share of it that each member owns. If `name`
+    selects a ring, also list that ring's ranges.
+    """
+    lines: list[str] = []
+    chosen = chosen_rings(view, name)
+    check_key(chosen, key)
+    for ring in chosen:
+        status, layout = ring_status(view, now, ring), ring.layout
+        state = availability(view, now, layout)
+        down = frozenset[NodeId]() if state.side else state.down  # Each side has its own owners.
+        lines += [*([""] if lines else []), ring_line(status, name)]
+        if key is not None:
+            lines.append(_key_line(ring, key, down))
+            continue
+        counts = range_counts(layout)
+        rows = [["member", "owns", plural(layout.terms.range), "view of the ring"]]
+        for member in dict.fromkeys((*layout.members, *status.differences, *ring.missing_on)):
+            share = percent(status.shares.get(member, 0.0), 1)
+            if member in ring.missing_on:
+                own_view = f"no such {layout.terms.ring}"
+            elif member in ring.opinions[0].observers or member not in status.differences:
+                own_view = "agrees" if member in status.differences else "-"
+            else:
+                own_view = f"{percent(status.differences[member])} differs"
+            rows.append([member, share, str(counts.get(member, 0)), own_view])
+        lines += table(rows)
+        if name is not None:
+            ranges = (
+                [
+                    *(format_position(layout, bound) for bound in range_bounds(layout, index)),
+                    _owners_text(owners_of(layout, index), down),
+                ]
+                for index in range(len(layout.ends))
+            )
+            lines += ["", *table([["first", "last", plural(layout.terms.replica)], *ranges])]
+    omitted = view.observed.ring_total - sum(ring.count for ring in chosen)
+    if name is None and omitted:
+        lines += ["", f"{omitted:,} more rings are not shown."]
+    return lines
+
+
+def _owners_text(owners: Sequence[NodeId], down: Container[NodeId]) -> str:
+    return ", ".join(f"{name} (unavailable)" if name in down else name for name in owners) or "none"
+
+
+def _key_line(ring: ObservedRing, key: str, down: Container[NodeId]) -> str:
+    layout = ring.layout
+    terms, place = layout.terms, place_key(layout, key)
+    if place is None:
+        return f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
+    if problem := key_problem(layout.hash_function, key):
+        return f"This {terms.ring} can't store the key, because {problem}."
+    label = key if key.isprintable() else repr(key)
+    position = format_position(layout, place.position)
+    owners = _owners_text(place.owners, down)
+    if KEY_HASHES[layout.hash_function].assumes_text(key.encode(errors="surrogateescape")):
+        label += " (as text)"
+    return f"{terms.key} {label} is at position {position}; {plural(terms.replica)}: {owners}"

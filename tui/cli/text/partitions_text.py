@@ -1,0 +1,278 @@
+"""Text and JSON output of `plan`, `forget` and `transfers`.
+
+A plan uses the ring that most nodes agree on, and the highest key count that any owner reports for
+each partition.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from cluster.config import RingConfig
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import DrainRow, TransferRow
+from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan
+from tui.cli.text.status_text import table
+from tui.status.state.agreement import agreement
+from tui.status.state.coverage import common_ring
+from tui.view.format import counted, joined
+from tui.view.model import ClusterView
+
+ALIVE, SUSPECT = MemberState.ALIVE, MemberState.SUSPECT
+SLACK: Final = RingConfig().load_slack
+
+
+def plan_for(
+    view: ClusterView, now: int, joins: tuple[NodeId, ...], drains: tuple[NodeId, ...]
+) -> RingPlan:
+    """Calculate how data would move if the nodes in `joins` joined and the nodes in `drains` gave
+    up their partitions. Raises `PlanError` if no plan is possible.
+    """
+    current_ring = common_ring(view.nodes, now)
+    if current_ring is None:
+        raise PlanError("no node has reported its hash ring yet")
+    kinds = {node.architecture for node in view.nodes.values()} - {"masterless"}
+    if kinds:
+        kind = min(kinds)
+        raise PlanError(
+            f"cannot plan data movement, because a {kind} cluster does not distribute "
+            "partitions among its nodes"
+        )
+    # A cluster with fewer members than the replication factor N reports a smaller N. Its write
+    # quorum is still a majority of the configured N, so derive N from the quorum.
+    quorum = max(node.write_quorum for node in view.nodes.values())
+    replicas = max(current_ring.replicas, 2 * quorum - 1)
+    ring = build_ring(current_ring.members, current_ring.partitions, replicas, SLACK)
+    if ring.digest != current_ring.digest or _indexes(ring) != current_ring.owners:
+        raise PlanError(
+            "this command and the nodes calculate partition owners differently. Use the same "
+            "version as the nodes."
+        )
+    keys: dict[int, int] = {}
+    for node in view.nodes.values():
+        for partition, count in enumerate(node.stock):
+            if node.name in ring.owners[partition]:
+                keys[partition] = max(keys.get(partition, 0), count)
+    return plan(ring, joins, drains, replicas, SLACK, keys)
+
+
+def _indexes(ring: Ring) -> tuple[tuple[int, ...], ...]:
+    index = {name: i for i, name in enumerate(ring.members)}
+    return tuple(tuple(index[owner] for owner in owners) for owners in ring.owners)
+
+
+def plan_document(found: RingPlan) -> Any:
+    return msgspec.to_builtins(found)
+
+
+def plan_text(found: RingPlan) -> list[str]:
+    """Format a plan as one row per node, followed by totals and warnings."""
+    changes = [f"{joined(found.joins)} {_verb(found.joins, 'join')}"] if found.joins else []
+    changes += [f"{joined(found.drains)} {_verb(found.drains, 'drain')}"] if found.drains else []
+    rows = [["", "replicas", "after", "added", "removed", "keys to receive"]]
+    for share in found.shares:
+        keys = "unknown" if share.keys is None else f"{share.keys:,}"
+        counts = (share.before, share.after, share.gains, share.gives)
+        rows.append([share.node, *(str(count) for count in counts), keys])
+    keys = "an unknown number of keys" if found.keys is None else counted(found.keys, "key")
+    moves = counted(len(found.moves), "partition replica")
+    lines = [
+        f"If {' and '.join(changes)}:",
+        *table(rows),
+        f"{moves} would move, containing {keys}.",
+        f"The most loaded node has {found.balance_before:.2f} times the mean number of "
+        f"replicas now, and would have {found.balance_after:.2f} times the mean.",
+    ]
+    if found.short_after:
+        lines.append(
+            f"{counted(found.short_after, 'partition')} would have fewer than "
+            f"{found.owners_wanted} replicas"
+            + (
+                " (some already do)."
+                if found.short_before
+                else ", because too few nodes would remain."
+            )
+        )
+    return lines
+
+
+def _verb(names: tuple[NodeId, ...], verb: str) -> str:
+    return verb + ("s" if len(names) == 1 else "")
+
+
+def forget_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict[str, Any]:
+    """Return a JSON document that describes what would happen if the given nodes were removed
+    permanently. Raises `PlanError` if they can't be removed.
+    """
+    membership = agreement(view, now)
+    if kinds := {node.architecture for node in view.nodes.values()} - {"masterless"}:
+        raise PlanError(
+            f"cannot forget nodes of a {min(kinds)} cluster, because its membership is fixed. Restart the nodes instead."
+        )
+    for name in names:
+        if name not in view.nodes:
+            known = " ".join(view.nodes)
+            raise PlanError(f"unknown node {name} (known nodes: {known})")
+        if name in membership.observers or membership.state(name) in (ALIVE, SUSPECT):
+            raise PlanError(
+                f"cannot forget {name} because it is still running. Stop it first, or make it "
+                "leave the cluster."
+            )
+    ring = common_ring(view.nodes, now)
+    if ring is None:
+        raise PlanError("no node has reported its hash ring yet")
+    on_ring = tuple(name for name in names if name in ring.members)
+    moves = plan_for(view, now, (), on_ring) if on_ring else None
+    quorum = max(node.write_quorum for node in view.nodes.values())
+    enough = ring.replicas - quorum + 1
+    gone = {ring.members.index(name) for name in on_ring}
+    left = [len(set(owners) - gone) for owners in ring.owners]
+    return {
+        "nodes": list(names),
+        "places": len(moves.moves) if moves else 0,
+        "keys": moves.keys if moves else 0,
+        "partitions": ring.partitions,
+        "without_owner": [p for p, owners in enumerate(left) if not owners],
+        "maybe_behind": [
+            p for p, owners in enumerate(left) if 0 < owners < enough and owners < ring.replicas
+        ],
+        "of_ring": [len(on_ring), len(ring.members)],
+        "done": False,
+    }
+
+
+def forget_preview_text(found: dict[str, Any]) -> list[str]:
+    """Describe which data would move, and which might be lost, if nodes were removed permanently."""
+    names = joined(found["nodes"], len(found["nodes"]))
+    lost, behind = len(found["without_owner"]), len(found["maybe_behind"])
+    gone, members = found["of_ring"]
+    lines = [f"Effects of permanently removing {names}:"]
+    if gone:
+        keys = "an unknown number of keys"
+        if found["keys"] is not None:
+            keys = counted(found["keys"], "key")
+        lines.append(
+            f"  {counted(found['places'], 'partition replica')} will be rebuilt on other "
+            f"nodes, containing {keys}."
+        )
+    else:
+        lines.append("  No data will move, because the partitions have already been reassigned.")
+    if lost:
+        lines.append(
+            f"  LOST: {lost} of {found['partitions']} partitions have no other replica. "
+            "Their keys will be lost, except for those that other nodes stored as hints."
+        )
+    if behind:
+        lines.append(
+            f"  AT RISK: {counted(behind, 'partition')} {'has' if behind == 1 else 'have'} "
+            "so few other replicas that acknowledged writes might be lost."
+        )
+    if 2 * gone >= members:
+        lines.append(
+            f"  This removes {gone} of the {members} nodes in the ring. If they are still "
+            "running behind a network partition, they will exit when it heals, and the "
+            "writes that they acknowledged during the partition will be lost."
+        )
+    lines.append(
+        "  Tombstones will be purged without waiting for the removed nodes, so their data "
+        "directories can never be used again. A removed node can rejoin with an empty data "
+        "directory."
+    )
+    return lines
+
+
+def transfers(view: ClusterView, now: int) -> list[dict[str, Any]]:
+    """Return the JSON entry of each node that is receiving partitions, draining or storing hints."""
+    del now
+    return [
+        {
+            "node": node.name,
+            "filling": node.filling,
+            "partitions": list(node.filling_partitions),
+            "waiting_on": node.waiting_on,
+            "hints": {depth.target: depth.count for depth in node.hints},
+            "transfers": [_row(node.transfers[p]) for p in sorted(node.transfers)],
+            "drain": _drain(node.drain),
+        }
+        for node in view.nodes.values()
+        if node.filling or node.hints or node.transfers or node.drain
+    ]
+
+
+def _row(row: TransferRow) -> dict[str, Any]:
+    return {
+        "partition": row.partition,
+        "state": row.state,
+        "source": row.source,
+        "merged": list(row.merged),
+        "needed": row.needed,
+        "keys": row.keys,
+        "bytes": row.size,
+        "bytes_per_s": row.rate,
+        "eta_s": None if row.eta_us is None else row.eta_us / 1e6,
+        "waiting_on": row.waiting_on,
+    }
+
+
+def _drain(row: DrainRow | None) -> dict[str, Any] | None:
+    if row is None:
+        return None
+    return {
+        "leaving": row.leaving,
+        "done": row.done,
+        "partitions": row.partitions,
+        "hints": row.hints,
+        "waiting_on": row.waiting_on,
+    }
+
+
+def transfers_text(found: list[dict[str, Any]]) -> list[str]:
+    """Format one line per node, and one line per active or waiting transfer."""
+    if not found:
+        return ["No partition transfers are in progress, and no hints are pending."]
+    lines: list[str] = []
+    for entry in found:
+        parts: list[str] = []
+        if entry["filling"]:
+            waiting = f", waiting for {entry['waiting_on']}" if entry["waiting_on"] else ""
+            parts.append(f"receiving {counted(entry['filling'], 'partition')}{waiting}")
+        if entry["drain"]:
+            parts.append(_drain_text(entry["drain"]))
+        parts += [
+            f"storing {counted(count, 'hint')} for {target}"
+            for target, count in entry["hints"].items()
+        ]
+        if not parts:
+            parts.append("receiving data from nodes that no longer own partitions")
+        lines.append(f"{entry['node']}  {'; '.join(parts)}")
+        lines += [
+            f"      {_row_text(row)}" for row in entry["transfers"] if row["state"] != "queued"
+        ]
+        if queued := sum(row["state"] == "queued" for row in entry["transfers"]):
+            lines.append(f"      {counted(queued, 'partition')} queued for transfer")
+    return lines
+
+
+def _row_text(row: dict[str, Any]) -> str:
+    text = f"partition {row['partition']}: "
+    if row["state"] == "cancelled":
+        return text + row["waiting_on"]
+    if row["state"] == "waiting":
+        return f"{text}waiting for {row['waiting_on']}"
+    text += f"from {row['source']}, {counted(row['keys'], 'key')}, {counted(row['bytes'], 'byte')}"
+    if row["bytes_per_s"]:
+        text += f", {row['bytes_per_s']:,} bytes/s"
+    if row["eta_s"] is not None:
+        text += f", {row['eta_s']:.1f} s left"
+    return text
+
+
+def _drain_text(drain: dict[str, Any]) -> str:
+    if drain["done"]:
+        return "drained"
+    text = "draining"
+    if drain["partitions"]:
+        text += f", {counted(drain['partitions'], 'partition')} left to transfer"
+    return text + (f", waiting for {drain['waiting_on']}" if drain["waiting_on"] else "")

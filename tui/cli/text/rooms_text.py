@@ -1,0 +1,337 @@
+"""Text and JSON output of `rooms` and `room`, and detection of duplicate room instances.
+
+The node that receives `GET /rooms` queries every other node. The nodes respond at slightly
+different times, so a room that is moving can appear on two nodes. Before reporting a duplicate, a
+caller must repeat the request and keep only the rooms that `find_duplicate_rooms` returns both times.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+import msgspec
+from msgspec import Struct
+
+from cluster.api.routes_rooms import RoomShown, RoomsShown, TokenShown
+from cluster.input_limits import parse_json
+from cluster.membership.members import NodeId
+from cluster.rooms.jobs import printable
+from cluster.undecodable import UNDECODABLE
+from tui.cli.text.status_text import table
+from tui.view.format import counted, joined
+
+LISTED_ROOMS_MAX = 3
+"""Maximum number of room names to list in the summary. For more rooms, the summary gives a count.
+"""
+
+_decoder = msgspec.json.Decoder(RoomsShown)
+
+
+class NodeRooms(Struct, frozen=True):
+    """Room counts and resource usage of one node."""
+
+    node: str
+    rooms: int
+    serving: int
+    starting: int
+    moving: int
+    failed: int
+    queued: int
+    """Total number of messages in the mailboxes of the node's rooms."""
+    longest: int
+    """Number of messages in the fullest mailbox."""
+    bytes: int
+    """Total size of the state of the node's rooms, in bytes."""
+
+
+class RoomsReport(Struct, frozen=True):
+    """The output of `rooms --json`. Scripts depend on its field names."""
+
+    sentence: str
+    """One-line summary for display."""
+    fine: bool
+    """Whether every node responded and no room is duplicated, failed, blocked or unable to run."""
+    names: int
+    """Number of distinct open rooms."""
+    twice: list[str]
+    """Rooms that two processes are serving at the same time."""
+    failed: list[str]
+    """Rooms that their supervisor stopped restarting. They stay failed until a client opens them
+    again.
+    """
+    blocked: list[str]
+    """Rooms that cannot acknowledge changes, because their node cannot reach enough replicas."""
+    silent: list[str]
+    """Nodes that did not respond. Their rooms are missing from the report."""
+    unasked: list[str]
+    """Nodes that were not queried because they are marked as dead. If such a node is only
+    partitioned, it might be running second instances of the listed rooms.
+    """
+    removed: list[str]
+    """Nodes that were not queried because they were removed from the ring. They don't affect
+    `fine`, although they might also still be running rooms.
+    """
+    nodes: list[NodeRooms]
+    rooms: list[RoomShown]
+    digest: str
+    """Digest of the name, node and fencing token of every room."""
+
+
+def read_rooms(body: bytes) -> RoomsShown | None:
+    """Decode a response to `GET /rooms`. Return None if the body is not a valid response."""
+    try:
+        return _decoder.decode(body)
+    except UNDECODABLE:
+        return None
+
+
+def explain_missing_rooms(roll: RoomsShown, node: str) -> str:
+    """Return the reason that a node's rooms cannot be listed, or an empty string if they can."""
+    known = {row.node for row in roll.rooms}.union(roll.heard)
+    if node in known:
+        return ""
+    if node in roll.silent:
+        return f"{node} did not respond"
+    if node in (*roll.unasked, *roll.removed):
+        return f"cannot query {node} because it is marked as dead"
+    return f"{node} is not a member of the cluster (members: {' '.join(sorted(known, key=_node_sort_key))})"
+
+
+def find_duplicate_rooms(roll: RoomsShown) -> list[str]:
+    """Return the rooms that are running in two processes at once.
+
+    A room that is running on one node and still starting on another doesn't count, because it is
+    only being moved.
+    """
+    seen: set[str] = set()
+    duplicates: dict[str, None] = {}
+    for row in roll.rooms:
+        if row.state == "serving":
+            if row.room in seen:
+                duplicates[row.room] = None
+            seen.add(row.room)
+    return list(duplicates)
+
+
+def rooms(roll: RoomsShown, *, doubled: Sequence[str] | None = None, node: str = "") -> RoomsReport:
+    """Build the report for the whole cluster. If `node` is given, list only that node's rooms.
+
+    `doubled` lists the duplicate rooms that a second request has confirmed. By default, the
+    duplicates are taken from `roll`.
+    """
+    duplicates = find_duplicate_rooms(roll) if doubled is None else list(doubled)
+    failed = [row.room for row in roll.rooms if row.state == "failed"]
+    # A starting room without a behaviour has been requested, but might never have been opened.
+    names = len({row.room for row in roll.rooms if row.behaviour})
+    blocked = list(dict.fromkeys(row.room for row in roll.rooms if row.blocked and row.behaviour))
+    node_names = {row.node for row in roll.rooms}.union(roll.heard)
+    return RoomsReport(
+        sentence=_format_summary(roll, names, duplicates, failed, blocked),
+        fine=not (
+            duplicates or failed or blocked or roll.silent or roll.unasked or _find_unrunnable(roll)
+        ),
+        names=names,
+        twice=duplicates,
+        failed=failed,
+        blocked=blocked,
+        silent=roll.silent,
+        unasked=roll.unasked,
+        removed=roll.removed,
+        nodes=[
+            _summarize_node(n, roll)
+            for n in sorted(node_names, key=_node_sort_key)
+            if node in ("", n)
+        ],
+        rooms=[row for row in roll.rooms if node in ("", row.node)],
+        digest=roll.digest,
+    )
+
+
+def _find_unrunnable(roll: RoomsShown) -> list[str]:
+    """Return the rooms that can't run, because their node doesn't have the room's class or has no
+    worker process.
+    """
+    return list(
+        dict.fromkeys(row.room for row in roll.rooms if row.error and row.state != "failed")
+    )
+
+
+def _node_sort_key(name: str) -> tuple[int, str]:
+    return len(name), name
+
+
+def _summarize_node(name: str, roll: RoomsShown) -> NodeRooms:
+    rows = [row for row in roll.rooms if row.node == name]
+    states = [row.state for row in rows]
+    return NodeRooms(
+        node=name,
+        rooms=len(rows),
+        serving=states.count("serving"),
+        starting=states.count("starting"),
+        moving=states.count("moving"),
+        failed=states.count("failed"),
+        queued=sum(row.queue for row in rows),
+        longest=max((row.queue for row in rows), default=0),
+        bytes=sum(row.bytes for row in rows),
+    )
+
+
+def _format_summary(
+    roll: RoomsShown, names: int, duplicates: list[str], failed: list[str], blocked: list[str]
+) -> str:
+    node_names = {row.node for row in roll.rooms if row.behaviour and row.state != "failed"}
+    no_rooms = "No rooms found" if roll.silent or roll.unasked else "No rooms are open"
+    summary = counted(names, "room") if names else no_rooms
+    if node_names:
+        summary += f" on {counted(len(node_names), 'node')}"
+    served = {row.room for row in roll.rooms if row.state == "serving"}
+    unrunnable = _find_unrunnable(roll)
+    stopped = {*failed, *unrunnable}
+    waiting = len({row.room for row in roll.rooms if row.behaviour} - served - stopped)
+    parts: list[str] = []
+    if duplicates:
+        run = "runs" if len(duplicates) == 1 else "run"
+        parts.append(f"{_format_room_names(duplicates)} {run} on MULTIPLE nodes")
+    if failed:
+        was = "was" if len(failed) == 1 else "were"
+        is_user_defined = any(row.detail for row in roll.rooms if row.state == "failed")
+        verb = "quarantined" if is_user_defined else "stopped"
+        parts.append(f"{_format_room_names(failed)} {was} {verb} after too many crashes")
+    if unrunnable:
+        parts.append(f"{_format_room_names(unrunnable)} cannot run")
+    if blocked:
+        waits = "is waiting" if len(blocked) == 1 else "are waiting"
+        parts.append(f"{_format_room_names(blocked)} {waits} for unreachable replicas")
+    if waiting:
+        starts = "is starting or moving" if waiting == 1 else "are starting or moving"
+        parts.append(f"{waiting:,} {starts}")
+    if names and not parts:
+        scope = " on the reachable nodes" if roll.unasked else ""
+        parts.append(
+            ("each has exactly one instance" if names > 1 else "it has exactly one instance")
+            + scope
+        )
+    parts += _describe_missing_nodes(roll)
+    return f"{summary}, {'; '.join(parts)}." if parts else f"{summary}."
+
+
+def _describe_missing_nodes(roll: RoomsShown) -> list[str]:
+    """Describe the nodes whose rooms are missing from the response."""
+    parts: list[str] = []
+    if roll.silent:
+        parts.append(f"{' '.join(roll.silent)} did not respond, so the list might be incomplete")
+    if roll.unasked:
+        their_rooms = "its rooms" if len(roll.unasked) == 1 else "their rooms"
+        node_names = joined([NodeId(name) for name in roll.unasked])
+        parts.append(f"{node_names} could not be queried, so {their_rooms} are not listed")
+    if roll.removed:
+        was = "was" if len(roll.removed) == 1 else "were"
+        node_names = joined([NodeId(name) for name in roll.removed])
+        parts.append(f"{node_names} {was} removed from the ring and not queried")
+    return parts
+
+
+def _format_room_names(names: list[str]) -> str:
+    return " ".join(names) if len(names) <= LISTED_ROOMS_MAX else f"{len(names):,} rooms"
+
+
+def rooms_text(said: RoomsReport) -> list[str]:
+    """Format the report as a summary line, a table of nodes and a table of rooms."""
+    lines = [said.sentence]
+    if not said.rooms and not any(node.rooms for node in said.nodes):
+        return lines
+    head = [
+        ["node", "rooms", "serving", "starting", "moving", "failed", "queued", "longest", "bytes"]
+    ]
+    lines += table(
+        head + [[node.node, *map(str, msgspec.structs.astuple(node)[1:])] for node in said.nodes]
+    )
+    lines.append("")
+    rows = [["room", "node", "token", "keep", "state", "queue", "bytes"]]
+    rows += [
+        [
+            row.room,
+            row.node,
+            token_text(row.token),
+            row.keep or "-",
+            _format_state(row),
+            str(row.queue),
+            str(row.bytes),
+        ]
+        for row in said.rooms
+    ]
+    lines += table(rows)
+    lines += [f"{row.room}: {printable(row.detail)}" for row in said.rooms if row.detail]
+    lines.append(
+        f"registry digest {said.digest} (identical on all nodes that have the same room list)"
+    )
+    return lines
+
+
+def _format_state(row: RoomShown) -> str:
+    state = f"{row.state} to {row.to}" if row.to else row.state
+    return f"{state}, waiting for replicas" if row.blocked else state
+
+
+def token_text(token: TokenShown) -> str:
+    """Format a fencing token as its number and node, for example "3 of n2"."""
+    return f"{token.number} of {token.node}" if token.number else "none"
+
+
+class RoomReply(Struct, frozen=True):
+    """A node's HTTP response to a request for a room."""
+
+    room: str
+    act: str
+    status: int
+    node: str
+    token: str
+    """The room's fencing token, as the JSON text from the response header."""
+    body: bytes
+
+
+def reply_json(said: RoomReply) -> str:
+    """Format a room's response as JSON. Scripts depend on the field names."""
+    body = _json_or_text(said.body)
+    return json.dumps(
+        {
+            "room": said.room,
+            "act": said.act,
+            "status": said.status,
+            "node": said.node,
+            "token": _json_or_text(said.token.encode()) or None,
+            "reply" if said.act == "call" and said.status == 200 else "answer": body,
+        }
+    )
+
+
+def _json_or_text(body: bytes) -> object:
+    try:
+        return parse_json(body)
+    except ValueError:
+        return body.decode("utf-8", "backslashreplace")
+
+
+def reply_note(said: RoomReply) -> str:
+    """Return the line for standard error that reports the outcome and the node that ran the room."""
+    try:
+        token = token_text(msgspec.json.decode(said.token, type=TokenShown))
+    except UNDECODABLE:
+        token = "none"
+    outcome = {
+        "open": _describe_open_result(said),
+        "close": "was closed and its state was deleted",
+        "cast": "was sent the message; a cast returns no result",
+        "call": "replied",
+    }[said.act]
+    return f"{said.room} on {said.node} {outcome} (token {token})"
+
+
+def _describe_open_result(reply: RoomReply) -> str:
+    if reply.status == 201:
+        return "is open"
+    body = _json_or_text(reply.body)
+    if isinstance(body, dict) and body.get("revived"):
+        return "was restarted after it had crashed too often"
+    return "was already open"

@@ -1,0 +1,246 @@
+"""Polls the nodes for their replicas of one key while the Keys tab shows it.
+
+A round asks each node for its own record (`here=1`), which changes nothing. A dashboard that may write
+also makes quorum reads as a client would. A read-only dashboard doesn't, because a quorum read can
+trigger read repair. Nothing is polled for a recording, an external system or a moment in the past.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.api.http_client import HttpApiClient, HttpApiError, key_path
+from cluster.membership.members import Address, NodeId
+from cluster.runtime import clock
+from cluster.store.versions import CopyShown
+from cluster.undecodable import UNDECODABLE
+from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
+from tui.scene import Scene
+from tui.status.details.key_detail import locate_key, query_unavailable_reason, used_keys
+from tui.status.health.masters import architecture_of
+from tui.status.state.coverage import common_ring
+from tui.status.text.external_systems import unavailable_reason
+from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading, NodeView
+
+ROUND_S: Final = 1.0
+"""Seconds between two rounds."""
+REQUEST_TIMEOUT_S: Final = 1.5
+"""Timeout of each request, in seconds."""
+NODES_MAX: Final = 64
+"""Maximum number of nodes that one round queries. The key's replicas come first."""
+OFFERED_MAX: Final = 40
+"""Maximum number of keys in the list of the Keys tab."""
+
+UNTRACED: Final = {"X-Masterless-Trace": "0"}
+"""Keeps the polling reads out of the trace, where they would look like the user's own."""
+
+ReadReplicas = Callable[[str, tuple[NodeId, ...]], Awaitable[tuple[KeyCopy, ...]]]
+"""Returns what some nodes store under a key, in a cluster that has no HTTP API."""
+
+_replica_decoder = msgspec.json.Decoder(CopyShown)
+
+
+class KeyInspector:
+    """Manages the Keys tab, which shows the replicas of one key, and its search prompt. The
+    `changed` callback requests a repaint.
+    """
+
+    def __init__(
+        self, changed: Callable[[], None], read_replicas: ReadReplicas | None = None
+    ) -> None:
+        self.seen = Inspection()
+        self._changed = changed
+        self._read_replicas = read_replicas
+        self._task: asyncio.Task[None] | None = None
+        self._view = ClusterView()
+        self._quorum_reads = False
+        self._tab_open = False
+        self._followed: list[str] = []
+        """The keys that the user has followed, latest first."""
+
+    @property
+    def typing(self) -> bool:
+        """Whether the prompt is open."""
+        return self.seen.typing is not None
+
+    @property
+    def line(self) -> TypedLine | None:
+        """The prompt, if it is open."""
+        text = self.seen.typing
+        if text is None:
+            return None
+        hint = "enter follows it, esc cancels"
+        return TypedLine("/", text, len(text), prompt="Find key: ", hint=hint)
+
+    def open_prompt(self) -> None:
+        """Open the prompt for finding a key, and list the recently used keys as suggestions."""
+        self.seen = replace(self.seen, typing="", offered=self._recent_keys())
+        self._changed()
+
+    def show_key(self, key: str) -> None:
+        offered = self.seen.offered
+        self._followed = list(dict.fromkeys((key, *self._followed)))[: OFFERED_MAX // 4]
+        if key != self.seen.key:
+            self._cancel()
+            offered = offered if key in offered else (key, *offered)[:OFFERED_MAX]
+            self.seen = Inspection(key, why_not=self.seen.why_not, offered=offered)
+        self._changed()
+
+    def neighbour(self, step: int) -> str:
+        """Return the key after or before the shown key in the list, or "" if the list is empty."""
+        return self._adjacent_key(self.seen.key, step)
+
+    def handle_key(self, key: str, character: str | None) -> bool:
+        """Handle a key press in the search prompt. Return False if the user cancelled the search
+        and the tab has no stored key to show.
+        """
+        before = self.seen.typing or ""
+        if key in ("up", "down"):
+            text = self._adjacent_key(before, 1 if key == "down" else -1) or before
+        else:
+            text = self._edited(before, key, character)
+        self.seen = replace(self.seen, typing=None if key in ENTERS else text)
+        if key in ENTERS and text:
+            self.show_key(text)
+        self._changed()
+        return text is not None or bool(self.seen.key)
+
+    def paste(self, text: str) -> None:
+        if (line := self.line) is not None:
+            self.seen = replace(self.seen, typing=insert_text(line, text).text)
+
+    def _adjacent_key(self, key: str, step: int) -> str:
+        keys = self.seen.offered
+        if not keys:
+            return ""
+        return keys[(keys.index(key) + step if key in keys else min(0, step)) % len(keys)]
+
+    def _recent_keys(self) -> tuple[str, ...]:
+        shown = (self.seen.key,) if self.seen.key else ()
+        keys = (*shown, *self._followed, *used_keys(self._view.trace, OFFERED_MAX))
+        return tuple(dict.fromkeys(keys))[:OFFERED_MAX]
+
+    @staticmethod
+    def _edited(text: str, key: str, character: str | None) -> str | None:
+        line = TypedLine("/", text, len(text))
+        if key in ENTERS:
+            return text
+        if character is not None and character.isprintable():
+            return insert_text(line, character).text
+        after = apply_edit_key(line, key)
+        return after.text if after is not None else None if key == "escape" else ""
+
+    def follow(self, scene: Scene, *, looking: bool) -> None:
+        """Start or stop polling the replicas of the displayed key. Call this before each frame,
+        with `looking` set if the Keys tab is open.
+        """
+        self._view, self._quorum_reads = scene.view, scene.writable
+        if looking and (not self._tab_open or not self.seen.offered):
+            self._open_tab(scene)
+        self._tab_open = looking
+        # An external system doesn't speak the HTTP API, so it must never receive these requests.
+        why_not = unavailable_reason(scene.view, "copies") or query_unavailable_reason(
+            scene.live, not scene.frozen, scene.simulated is not None and not self._read_replicas
+        )
+        if why_not != self.seen.why_not:
+            self.seen = replace(self.seen, why_not=why_not, copies=(), readings=())
+        if not looking or not self.seen.key or why_not:
+            self._cancel()
+        elif self._task is None or self._task.done():
+            self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
+
+    def _open_tab(self, scene: Scene) -> None:
+        """Initialize the Keys tab when it opens. If the user hasn't chosen a key, display a default
+        key. The list of keys is filled only once, so that its entries don't shift while the user is
+        choosing.
+        """
+        if not self._followed:
+            key = self._default_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")
+            self.seen = Inspection(key, self.seen.typing, self.seen.why_not)
+        self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
+
+    @staticmethod
+    def _default_key(scene: Scene) -> str:
+        from tui.screens.panels.followed import followed_key  # Not needed for the first frame.
+
+        return followed_key(scene)
+
+    def _cancel(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            self._task = None
+
+    async def stop(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait([self._task])
+
+    async def _poll_repeatedly(self, key: str) -> None:
+        while self.seen.key == key:
+            view = self._view
+            _, _, owners = locate_key(key, common_ring(view.nodes, view.at))
+            nodes = [node for node in view.nodes.values() if not node.departed]
+            nodes.sort(key=lambda node: node.name not in owners)
+            if self._read_replicas is not None:
+                copies = await self._read_replicas(
+                    key, tuple(node.name for node in nodes[:NODES_MAX])
+                )
+                self.seen = replace(self.seen, copies=copies)
+            else:
+                await self._poll(key, [node for node in nodes if node.window][:NODES_MAX])
+            self._changed()
+            await asyncio.sleep(ROUND_S)
+
+    async def _poll(self, key: str, nodes: list[NodeView]) -> None:
+        copies = await asyncio.gather(*(read_replica(n.name, n.window, key) for n in nodes))
+        self.seen = replace(self.seen, copies=tuple(copies))
+        self._changed()
+        reachable = [
+            node for node, copy in zip(nodes, copies, strict=True) if copy.held is not None
+        ]
+        readings: list[KeyReading] = []
+        if reachable and self._quorum_reads:
+            node = reachable[0]
+            # A cluster with a master rejects a read that chooses its own quorum.
+            masterless = architecture_of(self._view) == "masterless"
+            quorums = dict.fromkeys(
+                (0, 1, node.ring.replicas) if masterless and node.ring else (0,)
+            )
+            readings = await asyncio.gather(
+                *(_read(node.name, node.window, key, r) for r in quorums)
+            )
+        self.seen = replace(self.seen, readings=tuple(readings))
+
+
+async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
+    try:
+        async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
+            reply = await client.send("GET", key_path(key) + "?here=1")
+            if reply.status != 200:
+                return KeyCopy(name, 0, trouble=f"HTTP status {reply.status}")
+            return KeyCopy(name, clock.now(), _replica_decoder.decode(reply.body))
+    except (HttpApiError, *UNDECODABLE):
+        return KeyCopy(name, 0, trouble="HTTP unreachable")
+
+
+async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReading:
+    began = clock.now()
+    try:
+        async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
+            reply = await client.send(
+                "GET", key_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
+            )
+    except HttpApiError:
+        return KeyReading(name, r, 0, clock.now() - began)
+    took = clock.now() - began
+    proof = reply.headers.get("X-Masterless-Proof", "{}")
+    replicas = tuple(map(NodeId, msgspec.json.decode(proof).get("replicas", ())))
+    detail = ""
+    if reply.status not in (200, 300):
+        detail = str(reply.json().get("detail", ""))
+    return KeyReading(name, r, reply.status, took, replicas, detail)

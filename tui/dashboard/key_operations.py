@@ -1,0 +1,125 @@
+"""Runs the reads and writes that the user enters, one at a time and in order.
+
+A dashboard can write only if it was given a `KeyStore`. Requests from browser viewers pass through
+`KeyOperations.perform` in the dashboard's own process, so the same checks apply to them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tui.keys import is_isolated
+from tui.line_editor import LINE_MAX
+from tui.status.details.key_detail import locate_key
+from tui.status.state.coverage import common_ring
+from tui.view.key_operation import KeyOperation, KeyStore
+from tui.view.model import ClusterView
+
+PENDING_MAX: Final = 8
+"""Operations that may be running or waiting, including those of browser viewers."""
+READ_ONLY: Final = "This view is read-only. Only the demo and the simulator accept writes."
+WORKLOAD_PREFIX: Final = "quiz/"
+"""The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
+
+
+def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) -> NodeId | None:
+    """Choose the node to send a read or write to. Use the selected node, unless its process has
+    exited.
+
+    Otherwise, prefer a healthy replica of the key, because a replica doesn't have to forward a
+    write.
+    """
+    running = {
+        name: node
+        for name, node in view.nodes.items()
+        if node.process != "gone" and not node.departed
+    }
+    if selected in running:
+        return selected
+    _, _, replicas = locate_key(key, common_ring(view.nodes, now))
+    candidates = [name for name in (*replicas, *running) if name in running]
+    healthy = (
+        name
+        for name in candidates
+        if running[name].process != "paused" and not is_isolated(view, name)
+    )
+    return next(healthy, candidates[0] if candidates else None)
+
+
+def validate(operation: KeyOperation) -> str:
+    """Return the reason why an operation can't be sent, or an empty string."""
+    if not operation.key:
+        return "the key is empty"
+    if max(len(operation.key), len(operation.value)) > LINE_MAX:
+        return f"the dashboard accepts keys and values of up to {LINE_MAX} characters"
+    if not (operation.key + operation.value).isprintable():
+        return "the dashboard doesn't accept control characters"
+    if operation.kind == "put" and operation.key.startswith(WORKLOAD_PREFIX):
+        return f"keys that start with {WORKLOAD_PREFIX} are reserved for the quiz workload"
+    return ""
+
+
+class KeyOperations:
+    """Runs a dashboard's reads and writes one at a time. `on_change` is called when an operation
+    starts and when it ends.
+    """
+
+    def __init__(self, store: KeyStore | None, on_change: Callable[[KeyOperation], None]) -> None:
+        self.store = store
+        self.latest: KeyOperation | None = None
+        self._on_change = on_change
+        self._lock = asyncio.Lock()
+        self._pending = 0
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    @property
+    def busy(self) -> bool:
+        return bool(self._tasks)
+
+    def start(self, operation: KeyOperation, view: ClusterView) -> None:
+        """Run an operation of this dashboard's user in the background."""
+
+        async def run() -> None:
+            self._report(await self.perform(operation, view))
+
+        self._report(operation)
+        task = asyncio.create_task(run(), name="key operation")
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+        """Validate a read or write, run it after all earlier operations have finished, and return
+        the operation with its result filled in.
+        """
+        if self.store is None:
+            return replace(operation, outcome="failed", detail="this dashboard is read-only")
+        if problem := validate(operation):
+            return replace(operation, outcome="failed", detail=problem)
+        if self._pending >= PENDING_MAX:
+            return replace(operation, outcome="failed", detail="too many operations are waiting")
+        self._pending += 1
+        try:
+            async with self._lock:
+                return await self.store.perform(operation, view)
+        finally:
+            self._pending -= 1
+
+    def cancel(self) -> None:
+        """Abandon the user's unfinished operations, and forget the latest result."""
+        self.latest = None
+        for task in self._tasks:
+            task.cancel()
+
+    async def stop(self) -> None:
+        self.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks)
+
+    def _report(self, operation: KeyOperation) -> None:
+        self.latest = operation
+        self._on_change(operation)

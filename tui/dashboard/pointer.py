@@ -1,0 +1,298 @@
+"""Handles the mouse and the keyboard shortcuts that jump between the click targets of a frame."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from msgspec.structs import replace
+
+from tui.draw.frame import Button, Frame, Hit, Jump, TimeRange, WordToExplain
+from tui.names import Action, ScreenName
+from tui.recording.timeline import Player
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.status.details.key_detail import KEY_TARGET, key_in_facts
+from tui.status.stories.story import StoryTopic
+
+if TYPE_CHECKING:
+    from tui.dashboard.app import MasterlessApp
+    from tui.screens.sheets.explanation import ExplainedWord
+from typing import Final
+
+from tui.dashboard.selection import (
+    PAGE_ROWS,
+    TRAIL_MAX,
+    WHEEL_ROWS,
+    WHEEL_SHARE,
+    Selection,
+    after_click,
+    open_screen,
+)
+
+NO_WAY_BACK: Final = "There is no link to return from. Tab focuses a link, and enter follows it."
+_PAGED = ("events", "applications", "rooms", "recovery")
+"""The screens that PgUp and PgDn scroll. Only the first is a log."""
+
+
+class VisitedPlace(NamedTuple):
+    selection: Selection
+    player: Player
+    landed: ScreenName
+    """The screen that the link opened."""
+
+
+class Pointer:
+    """Handles navigation through the links and glossary terms on the dashboard. It tracks which one
+    has the focus, and which links the user has followed.
+    """
+
+    def __init__(self, app: MasterlessApp) -> None:
+        self._app = app
+        self._focus: Jump | None = None
+        self._focus_index = 0
+        """The index of the focused link, which is used if that link disappears."""
+        self._trail: list[VisitedPlace] = []
+        self._frame = Frame(0, 0)
+        self._scene: Scene | None = None
+        """The scene of the last frame."""
+        self._jumps: list[Jump] = []
+        """The links of the last frame, including those that a sheet covers."""
+        self._explaining = False
+        """Whether terms are being explained. Tab then cycles through the terms."""
+        self._words: list[ExplainedWord] = []
+        """The explainable terms of the last frame."""
+        self._word: ExplainedWord | None = None
+        self._word_on: ScreenName = "home"
+        """The screen on which the focused term was selected."""
+
+    @property
+    def focus(self) -> Jump | None:
+        """The link that Enter follows."""
+        return self._focus
+
+    @property
+    def marks(self) -> bool:
+        """Whether a link highlight or a term's explanation must be drawn over the frame."""
+        return self._explaining or self._focus is not None
+
+    def paint(self, frame: Frame, scene: Scene | None = None) -> Frame:
+        """Draw the link highlights and any open explanation over a frame, and remember the frame's
+        links for keyboard navigation.
+
+        Links are highlighted only while one of them has the focus. If `scene` is None, the previous
+        scene is used.
+        """
+        self._frame, self._scene = frame, scene or self._scene
+        jumps = frame.jumps()
+        self._jumps = [hit.target for hit in jumps if isinstance(hit.target, Jump)]
+        focused = None
+        for hit in jumps if self._focus is not None else ():
+            focused = hit if hit.target == self._focus else focused
+            frame.mark(hit, "focus" if hit is focused else "link")
+        if (self._explaining or focused is not None) and not self._app.selection.help:
+            self._paint_explanation(frame, focused)
+        return frame
+
+    def _paint_explanation(self, frame: Frame, focused: Hit | None) -> None:
+        """Draw the explanation of the link that has the keyboard focus. If no link has the focus,
+        explain the focused glossary term.
+        """
+        from tui.screens.glossary import explain
+        from tui.screens.sheets import explanation  # This import is too slow for the first frame.
+
+        if self._scene is None:
+            return
+        screen = self._app.selection.screen
+        self._words = words = explanation.words_of(frame, screen)
+        for y in range(1, body_box(frame.width, frame.height).bottom) if self._explaining else ():
+            frame.hit(0, y, frame.width, 1, WordToExplain(-1, y))
+        for word in words if self._explaining else ():
+            frame.hit(word.x, word.y, word.width, 1, WordToExplain(word.x, word.y))
+        if focused is not None:
+            title, text = explanation.figure_text(frame, self._scene, words, focused)
+            keys = "enter: go there   tab: next" + ("   e: close" if self._explaining else "")
+            if text:
+                explanation.paint_explanation(frame, focused, title, text, keys)
+            return
+        same_word = explanation.found_again(words, self._word)
+        if same_word is not None or self._word is None or self._word_on != screen:
+            self._word, self._word_on = same_word or explanation.first_word(words), screen
+            if self._word is None:
+                return
+            frame.mark(self._word.hit, "focus")
+        text = explain(self._word.explanation, self._scene)
+        keys = "tab: next word   e: close"
+        explanation.paint_explanation(frame, self._word.hit, self._word.text, text, keys)
+
+    def explain(self) -> None:
+        """Turn the explanation of terms on or off."""
+        self._explaining = not self._explaining
+        self._word = None
+        if not self._explaining:
+            self._focus = None
+
+    def _next_word(self, step: int) -> None:
+        """Focus the first occurrence of the next or previous term."""
+        self._focus = None
+        first: dict[int, ExplainedWord] = {}
+        for word in self._words:
+            first.setdefault(id(word.explanation), word)
+        term_ids = list(first)
+        if self._word is not None and id(self._word.explanation) in first:
+            step += term_ids.index(id(self._word.explanation))
+        if term_ids:
+            self._word = first[term_ids[step % len(term_ids)]]
+
+    def handle_action(self, action: Action) -> bool:
+        """Handle a shortcut for link navigation: focus a link, follow it or go back. Return False
+        for an unrelated shortcut.
+        """
+        match action:
+            case "next_jump" | "previous_jump" if self._explaining:
+                self._next_word(1 if action == "next_jump" else -1)
+            case "next_jump" | "previous_jump":
+                self._move_focus(1 if action == "next_jump" else -1)
+            case "back" if self._explaining:
+                self.explain()
+            case "return":
+                self._return()
+            case "node" | "run" if self._focus is not None:
+                self.follow(self._focus)
+            case "only" if self._app.selection.screen == "key":
+                self._show_key_messages()
+            case "back" if self._focus is not None:
+                self._focus = None
+            case "back" if self._escape_returns():
+                self._return()
+            case "next_node" | "previous_node" | "older" | "newer" if self._app.selection.help:
+                rows = PAGE_ROWS if action in ("older", "newer") else 1
+                self._scroll(-rows if action in ("older", "previous_node") else rows)
+            case "older" | "newer" if self._app.selection.screen in _PAGED:
+                self._scroll(-PAGE_ROWS if action == "older" else PAGE_ROWS)
+            case _:
+                self._focus = None
+                return False
+        return True
+
+    def forget(self) -> None:
+        """Clear the focus and the link history, because the simulation has restarted."""
+        self._focus = None
+        self._trail = []
+
+    def _escape_returns(self) -> bool:
+        """Return whether Escape should go back to the screen from which the last link was followed.
+        This requires that the link's target screen is still displayed, with no help or filter open.
+        """
+        selection = self._app.selection
+        closed = not selection.help and not selection.filter
+        return closed and bool(self._trail) and self._trail[-1].landed == selection.screen
+
+    def follow(self, jump: Jump) -> None:
+        app = self._app
+        self._focus = None
+        self._remember(jump.screen)
+        destination = open_screen(app.selection, jump.screen)
+        node, room = jump.node or destination.selected, jump.room or destination.room
+        app.selection = replace(destination, selected=node, room=room, scroll=0)
+        notice = app.playback.seek(jump.at, app.live_time()) if jump.at else ""
+        app.say(notice or f"{jump.description}; backspace returns")
+
+    def _remember(self, landed: ScreenName) -> None:
+        here = VisitedPlace(self._app.selection, self._app.playback.player, landed)
+        self._trail = [*self._trail, here][-TRAIL_MAX:]
+
+    def click(self, hit: Hit, x: int) -> None:
+        app, target = self._app, hit.target
+        match target:
+            case Button(action):
+                app.do(action)
+            case TimeRange():
+                self._seek(target.at(x - hit.x, hit.width))
+            case Jump() if self._explaining:
+                self._focus = target
+            case WordToExplain(_, y):
+                nearest = [word for word in self._words if word.y == y]
+                if not nearest:
+                    app.say("This line has no term to explain. Press tab for the next term.")
+                    return
+                self._focus = None
+                self._word = min(nearest, key=lambda w: max(w.x - x, x - w.x - w.width + 1, 0))
+            case Jump():
+                self.follow(target)
+            case str() if target.startswith(KEY_TARGET):
+                app.follow_key(target.removeprefix(KEY_TARGET))
+            case str():
+                if not app.press_schedule(target):
+                    view, _ = app.playback.moment(app.view, app.live_time())
+                    app.selection = after_click(app.selection, target, view)
+
+    def scroll_wheel(self, hit: Hit | None, step: int) -> None:
+        """Handle the mouse wheel. Over the timeline, the wheel moves the playback position.
+        Elsewhere, it scrolls or changes the selection.
+        """
+        if hit is not None and isinstance(hit.target, TimeRange):
+            playback, now = self._app.playback, self._app.live_time()
+            _, here = playback.moment(self._app.view, now)
+            line = playback.line(now)
+            self._seek(here + step * max(1, (line.end - line.begin) // WHEEL_SHARE))
+        elif self._frame.scroll_max or self._app.selection.scroll:
+            self._scroll(step * WHEEL_ROWS)
+        elif not self._app.selection.help:
+            self._app.do("next_node" if step > 0 else "previous_node")
+
+    def _seek(self, t: int) -> None:
+        playback, now = self._app.playback, self._app.live_time()
+        if not playback.timeline.count:
+            return
+        if playback.timeline.growing and t >= now:
+            self._app.do("live")
+            return
+        notice = playback.seek(t, now)
+        if notice:
+            self._app.say(notice)
+
+    def _scroll(self, rows: int) -> None:
+        """Scroll the current screen by `rows`. Logs measure their scroll offset from the bottom.
+        All other screens measure it from the top.
+        """
+        selection = self._app.selection
+        by = rows if selection.help or selection.screen in _PAGED[1:] else -rows
+        scroll = min(max(0, selection.scroll + by), self._frame.scroll_max)
+        self._app.selection = replace(selection, scroll=scroll)
+
+    def _move_focus(self, step: int) -> None:
+        jumps = self._jumps
+        if not jumps:
+            self._focus = None
+            self._app.say("This screen has no links.")
+            return
+        if self._focus in jumps:
+            index = (jumps.index(self._focus) + step) % len(jumps)
+        elif self._focus is None:
+            index = 0 if step > 0 else len(jumps) - 1
+        else:  # The focused link has disappeared, so the link at its position is next.
+            index = min(self._focus_index, len(jumps) - 1)
+        self._focus, self._focus_index = jumps[index], index
+        self._app.say(f"enter: {self._focus.description}; tab: next link; esc: cancel")
+
+    def _show_key_messages(self) -> None:
+        """Open the Messages tab, and show the reads and writes of the selected key."""
+        key = self._app.inspector.seen.key
+        if not key:
+            self._app.say("No key is selected yet. Press / to find a key.")
+            return
+        selection = self._app.selection
+        look = replace(
+            selection.look, story=None, step=None, only=StoryTopic("operation", key_in_facts(key))
+        )
+        self._remember("flow")
+        self._app.selection = replace(selection, screen="flow", look=look, help=False)
+
+    def _return(self) -> None:
+        if not self._trail:
+            self._app.say(NO_WAY_BACK)
+            return
+        place = self._trail.pop()
+        app = self._app
+        app.selection = replace(place.selection, filter=app.selection.filter)
+        app.playback.restore_player(place.player)

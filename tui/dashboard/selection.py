@@ -1,0 +1,248 @@
+"""The viewer's selection (screen, node, room, message sequence and scroll position), and how keys
+and clicks change it.
+
+`after_key` and `after_click` are pure. `tui.recording.timeline` manages the displayed time,
+`tui.dashboard.actions` manages faults, and `tui.dashboard.pointer` manages links between screens.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tui.draw.frame import APPLICATION, ROOM
+from tui.keys import SCREENS
+from tui.names import TAB_DIGITS, Action, ScreenName
+from tui.scene import Scene
+from tui.status.details.applications import adjacent_application
+from tui.status.details.metrics import PlotName, next_plot, plot_at
+from tui.status.health.rooms import next_room
+from tui.status.state.coverage import common_ring
+from tui.status.state.observed import adjacent_ring, shown_ring
+from tui.status.stories.story_selection import (
+    EMPTY_SELECTION,
+    StorySelection,
+    after_story_click,
+    after_story_key,
+)
+from tui.view.model import ClusterView
+
+_TAB_ACTIONS: Final[tuple[Action, ...]] = tuple(TAB_DIGITS)
+
+
+class Selection(Struct, frozen=True):
+    """The user's navigation state in the dashboard, such as the open screen, the selected node and
+    the scroll position. It is independent of the cluster's state.
+    """
+
+    screen: ScreenName = "home"
+    under: ScreenName = "home"
+    """The tab to which a detail screen returns."""
+    selected: NodeId | None = None
+    room: str = ""
+    application: str = ""
+    """The Erlang application whose supervision tree is shown. An empty string selects the first."""
+    look: StorySelection = EMPTY_SELECTION
+    """The selected message sequence and step on the Messages tab."""
+    plot: PlotName | None = None
+    """The enlarged chart."""
+    help: bool = False
+    filter: str = ""
+    """Only items that contain this text are shown."""
+    scroll: int = 0
+    """Scroll offset of a log or a sheet, in rows."""
+    partition: int | None = None
+    """The partition that is selected on the Ring tab."""
+    term: str = ""
+    """The word whose definition is shown. Empty if the sheet is closed."""
+    ring: str = ""
+    """The name of the selected ring of an external system."""
+    group: int = 0
+    """The index of the first group that the Members tab shows."""
+
+
+def after_key(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
+    """Return the navigation state that results from a keyboard shortcut. Unrelated shortcuts leave
+    the state unchanged.
+    """
+    has_stories = selection.screen == "flow" and not view.observed.links
+    story = _story_after_key(selection, action, view, now) if has_stories else None
+    if story is not None:
+        return replace(selection, look=story)
+    if action in SCREENS:
+        return replace(selection, screen=action, help=False, scroll=0)
+    match action:
+        case "next_screen" | "previous_screen":
+            step = 1 if action == "next_screen" else -1
+            tabs = list(TAB_DIGITS)
+            here = selection.screen if selection.screen in tabs else selection.under
+            index = (tabs.index(here) + step) % len(tabs)
+            return after_key(selection, _TAB_ACTIONS[index], view, now)
+        case "next_node" | "previous_node":
+            adjacent = _adjacent_node(selection, view, 1 if action == "next_node" else -1)
+            return replace(selection, selected=adjacent, room="")
+        case "right" | "left":
+            return _select_sideways(selection, view, now, 1 if action == "right" else -1)
+        case "next_ring" | "previous_ring":
+            return _select_ring(selection, view, now, 1 if action == "next_ring" else -1)
+        case "node":
+            return _open_node(selection, view)
+        case "key" | "find_anywhere":
+            return open_screen(selection, "key")
+        case "applications":
+            return _open_applications(selection, view)
+        case "help":
+            return replace(selection, help=not selection.help, scroll=0)
+        case "back":
+            return _back(selection)
+        case _:
+            return selection
+
+
+def _select_ring(selection: Selection, view: ClusterView, now: int, step: int) -> Selection:
+    """Select the next or previous ring of an external system.
+
+    On the Members tab, select the next or previous group instead.
+    """
+    if selection.screen == "matrix":
+        return replace(selection, group=selection.group + step)
+    if not view.observed.rings:
+        return selection
+    return replace(selection, ring=adjacent_ring(view, now, selection.ring, step), partition=None)
+
+
+def _select_sideways(selection: Selection, view: ClusterView, now: int, step: int) -> Selection:
+    """Select the next or previous item of the current screen, such as a room or a chart."""
+    match selection.screen:
+        case "key":
+            return replace(selection, selected=_adjacent_node(selection, view, step))
+        case "ring":
+            named, ring = shown_ring(view, now, selection.ring), common_ring(view.nodes, now)
+            count = len(named.layout.ends) if named else ring.partitions if ring else 0
+            if not count:
+                return selection
+            marked = selection.partition
+            partition = 0 if marked is None else (marked + step) % count
+            return replace(selection, partition=partition)
+        case "plots":
+            return replace(selection, plot=next_plot(selection.plot, step))
+        case "applications":
+            adjacent = adjacent_application(view, selection.selected, selection.application, step)
+            return replace(selection, application=adjacent, scroll=0)
+        case _:
+            room = next_room(view, now, selection.selected, selection.room, step)
+            return replace(selection, room=room)
+
+
+def after_click(selection: Selection, target: str, view: ClusterView) -> Selection:
+    """Return the selection after a mouse click. Clicking an already selected node opens its screen,
+    and clicking an already selected room or chart deselects it.
+    """
+    if (look := after_story_click(selection.look, target, view)) is not None:
+        return replace(selection, look=look)
+    if target.startswith(APPLICATION):
+        return replace(selection, application=target.removeprefix(APPLICATION), scroll=0)
+    if target.startswith(ROOM):
+        room = target.removeprefix(ROOM)
+        return replace(selection, room="" if room == selection.room else room)
+    plot = plot_at(target)
+    if plot is not None:
+        return replace(selection, plot=None if plot == selection.plot else plot)
+    name = NodeId(target)
+    if name not in view.nodes:
+        return selection
+    if name == selection.selected:
+        return _open_node(selection, view)
+    return replace(selection, selected=name)
+
+
+def clipboard_text(scene: Scene, screen: ScreenName) -> str:
+    """Return the selected key, room or HTTP address for the clipboard, or an empty string."""
+    if screen == "key":
+        return scene.inspection.key
+    node = scene.view.nodes.get(scene.selected) if scene.selected else None
+    if screen in ("node", "applications"):
+        node = node or next(iter(scene.view.nodes.values()), None)
+    elif scene.room:
+        return scene.room
+    return (node.window or node.name) if node else ""
+
+
+def open_screen(selection: Selection, screen: ScreenName) -> Selection:
+    """Open a screen, and remember the current tab so that Escape can return to it."""
+    is_detail = selection.screen in ("node", "key", "applications")
+    under = selection.under if is_detail else selection.screen
+    return replace(selection, screen=screen, under=under, help=False)
+
+
+def _open_node(selection: Selection, view: ClusterView) -> Selection:
+    """Open the screen of the selected node, or of the first node."""
+    if selection.screen == "node" or not view.nodes:
+        return selection
+    node = selection.selected if selection.selected in view.nodes else next(iter(view.nodes))
+    return replace(open_screen(selection, "node"), selected=node)
+
+
+def _open_applications(selection: Selection, view: ClusterView) -> Selection:
+    """Open the screen that lists the selected node's Erlang applications. If no node is selected,
+    use the first node. Do nothing if the node has no applications.
+    """
+    node = selection.selected if selection.selected in view.nodes else next(iter(view.nodes), None)
+    if node is None or not view.nodes[node].applications:
+        return selection
+    return replace(open_screen(selection, "applications"), selected=node, scroll=0)
+
+
+def _adjacent_node(selection: Selection, view: ClusterView, step: int) -> NodeId | None:
+    names = list(view.nodes)
+    if not names:
+        return None
+    if selection.selected is None or selection.selected not in names:
+        return names[0 if step > 0 else -1]
+    return names[(names.index(selection.selected) + step) % len(names)]
+
+
+def _story_after_key(
+    selection: Selection, action: Action, view: ClusterView, now: int
+) -> StorySelection | None:
+    """Apply a shortcut of the Messages tab, and return the newly selected message sequence and
+    step. Return None for an unrelated shortcut.
+    """
+    if action == "back" and (selection.help or selection.filter):
+        return None
+    return after_story_key(selection.look, action, view, now)
+
+
+def _back(selection: Selection) -> Selection:
+    """Handle the Escape key. Each press closes the first of these that is open: the help, the
+    filter, a detail screen, the selection.
+    """
+    if selection.help:
+        return replace(selection, help=False, scroll=0)
+    if selection.filter:
+        return replace(selection, filter="")
+    if selection.screen == "applications":
+        return replace(selection, screen="node", scroll=0)
+    if selection.screen in ("node", "key"):
+        return replace(selection, screen=selection.under)
+    if selection.screen == "rooms" and selection.room:
+        return replace(selection, room="")
+    if selection.screen == "ring" and selection.partition is not None:
+        return replace(selection, partition=None)
+    if selection.screen == "plots" and selection.plot is not None:
+        return replace(selection, plot=None)
+    if selection.selected is not None:
+        return replace(selection, selected=None)
+    return replace(selection, screen="home")
+
+
+# --- Limits for the mouse and for links -----------------------------------------------------------
+
+TRAIL_MAX: Final = 32
+WHEEL_ROWS: Final = 3
+PAGE_ROWS: Final = 10
+WHEEL_SHARE: Final = 60
+"""Number of wheel notches that cover the whole timeline."""

@@ -1,0 +1,1 @@
+"""The rows around every screen: tabs, verdict, timeline, prompt and footer."""

@@ -1,0 +1,125 @@
+"""The last row of every screen: a notice if there is one, and the actions that are available."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final
+
+from tui.draw.frame import Button, Frame
+from tui.draw.panel import fit
+from tui.fold.fold import fact_text
+from tui.footer import FooterAction, fit_actions, footer_actions
+from tui.glyphs import SETS, GlyphSet, spell_for_glyphs
+from tui.names import Action, ScreenName
+from tui.scene import Scene, clock
+from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
+from tui.screens.chrome.tabs import BAR, paste_row
+from tui.screens.panels.wrapping import fit_sentence
+from tui.view.format import source_label
+
+FooterPart = tuple[str, str, Action | None]
+"""A piece of footer text, its colour role, and the action that a click performs."""
+_GAP: Final = 2
+_NARROW: Final = 60
+"""Width below which a notice may use the whole row."""
+_ESSENTIAL_WIDTH: Final = 29
+"""Columns that an event's text leaves free for the shortcuts that return to the live view, open the
+help and quit.
+"""
+_HELP_AND_QUIT_WIDTH: Final = 17
+"""Columns that a shortened notice leaves for the keys that open the help and quit."""
+_ARROWS: Final = (
+    ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
+)  # fmt: skip
+"""The ASCII names of the arrow keys. ">" would be mistaken for the key of that name."""
+
+
+def plainly(cap: str, scene: Scene) -> str:
+    """Return the names of keyboard keys, using only characters from the current glyph set."""
+    return _spell(cap, scene.glyphs)
+
+
+def _spell(cap: str, glyphs: GlyphSet) -> str:
+    if glyphs == "ascii":
+        for arrow, name in _ARROWS:
+            cap = cap.replace(arrow, name)
+    return cap
+
+
+def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
+    """Return the footer text, which lists as many keyboard shortcuts as fit. `width` includes a
+    margin on each side.
+    """
+    return _parts(footer_actions(scene, screen), width, scene.glyphs)
+
+
+def _parts(actions: Sequence[FooterAction], width: int, glyphs: GlyphSet) -> list[FooterPart]:
+    parts: list[FooterPart] = []
+    for action, label in fit_actions(actions, width - 2, _GAP, lambda cap: _spell(cap, glyphs)):
+        parts.append((" " * (_GAP if parts else 1), "", None))
+        parts += _caps(_spell(action.cap, glyphs), action.actions)
+        single = action.actions[0] if len(action.actions) == 1 else None
+        parts.append((f" {label}", "muted", single))
+    return parts
+
+
+def _caps(cap: str, actions: tuple[Action, ...]) -> list[FooterPart]:
+    """Split a label that lists several keyboard keys into one clickable part per key."""
+    if len(actions) == 1:
+        return [(cap, "accent", actions[0])]
+    separator = " " if " " in cap else ""
+    keys = cap.split(" ") if separator else list(cap)
+    return [
+        (f"{separator if index else ''}{key}", "accent", action)
+        for index, (key, action) in enumerate(zip(keys, actions, strict=False))
+    ]
+
+
+def _message(frame: Frame, scene: Scene) -> str:
+    """Return the message to show in the footer. A current notice has priority. Otherwise, the
+    message describes the timeline event or marker that the user has just jumped to.
+    """
+    line = scene.line
+    if scene.notice or line is None:
+        return spell_for_glyphs(scene.notice, scene.glyphs)
+    if line.fact is not None:
+        # The timeline's clock never runs backward between steps, but the nodes' clocks can.
+        time = clock(scene, scene.now, 3 if frame.width < 100 else 6)
+        text = f"{time}  {source_label(line.fact.node)}  {fact_text(line.fact)}"
+        return fit(text, frame.width - _ESSENTIAL_WIDTH)
+    return line.label if frame.height < TIMELINE_MIN_HEIGHT else ""
+
+
+def paint_footer(
+    frame: Frame, scene: Scene, screen: ScreenName, only: tuple[Action, ...] = ()
+) -> None:
+    """Draw the footer. If `only` is not empty, show only those actions."""
+    actions = tuple(a for a in footer_actions(scene, screen) if not only or a.actions[0] in only)
+    row = _row(_message(frame, scene), actions, frame.width, scene.glyphs)
+    paste_row(frame, row, frame.height - 1)
+
+
+@lru_cache(maxsize=16)
+def _row(message: str, actions: tuple[FooterAction, ...], width: int, glyphs: GlyphSet) -> Frame:
+    """Return the footer row. The message gets the space that it needs, and the keyboard shortcuts
+    get the rest.
+
+    A message that is too long for the whole row is shortened enough to leave room for help and quit.
+    """
+    frame = Frame(width, 1)
+    frame.text(0, 0, " " * width, bg=BAR)
+    x = 0
+    if message:
+        notice, room = f"{SETS[glyphs].here} {message}", width - 2
+        if len(notice) > room and width >= _NARROW:
+            room -= _HELP_AND_QUIT_WIDTH
+        x = frame.text(1, 0, fit_sentence(notice, room), "notice", bg=BAR)
+    parts = _parts(actions, width - x - (_GAP if message else 0), glyphs)
+    if message:
+        x = width - 1 - sum(len(text) for text, _, _ in parts)
+    for text, role, action in parts:
+        if action is not None:
+            frame.hit(x, 0, len(text), 1, Button(action))
+        x = frame.text(x, 0, text, role, bg=BAR, bold=role == "accent")
+    return frame

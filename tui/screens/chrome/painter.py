@@ -1,0 +1,130 @@
+"""Paints the frame around every screen.
+
+    first row          the tabs (`tabs`)
+    second row         the state chip and the verdict (`verdict_bar`)
+    second-last row    the source, the timeline and the indicator (`timeline`)
+    last row           a notice and the available actions (`footer`), or the typed line (`prompt`)
+
+Below 30 rows there is no timeline, and the source and the indicator move to the first row. A screen
+fills `layout.body_box`, and the frame draws only outside it.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.frame import Frame
+from tui.draw.panel import fit
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.chrome.footer import FooterPart, footer, paint_footer, plainly
+from tui.screens.chrome.indicator import indicator, paint_indicator
+from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
+from tui.screens.chrome.prompt import paint_input, paint_typing
+from tui.screens.chrome.source_labels import (
+    SourceLabel,
+    fit_labels,
+    labels_width,
+    paint_labels,
+    source_labels,
+)
+from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_title, tabs_width
+from tui.screens.chrome.timeline import (
+    LAST_US,
+    SPAN_MIN,
+    mark_weight,
+    paint_last_minutes,
+    paint_time_line,
+)
+from tui.screens.chrome.verdict_bar import paint_verdict
+from tui.view.format import StatusLine
+
+__all__ = [
+    "FOOT", "LAST_US", "SPAN_MIN", "TOP", "FooterPart", "body", "fit", "footer", "mark_weight",
+    "paint_chrome", "paint_last_minutes", "paint_time_line", "paint_typing", "plainly",
+]  # fmt: skip
+
+TOP: Final = HEADER_ROWS
+FOOT: Final = 2
+"""The most rows that the frame takes below the body."""
+
+
+def body(height: int) -> tuple[int, int]:
+    """Return the range of rows that a screen's panels can use, as the first row and the row after
+    the last.
+    """
+    box = body_box(0, height)
+    return box.y, box.bottom
+
+
+def paint_chrome(
+    frame: Frame,
+    scene: Scene,
+    screen: ScreenName,
+    detail: str = "",
+    said: StatusLine | None = None,
+    aside: str = "",
+) -> None:
+    """Draw the tabs, the status line, the timeline and the footer around a screen.
+
+    `said` replaces the cluster's health summary in the status line. `detail` or `aside` is appended
+    if there is room.
+    """
+    paint_tab_row(frame, scene, screen)
+    if frame.height > 1:
+        paint_verdict(frame, scene, screen, said, detail or aside)
+    paint_last_rows(frame, scene, screen)
+
+
+def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
+    """Draw the tabs. If there is no timeline, this row also shows the data source and the live or
+    paused indicator.
+
+    Space goes first to the indicator and an active filter, then to the tab names, and then to the
+    other labels.
+    """
+    width, rooms = frame.width, rooms_title(scene.view)
+    if frame.height >= TIMELINE_MIN_HEIGHT:
+        paint_tabs(frame, choose_tabs(screen, width, width, rooms))
+        return
+    labels, shown = source_labels(scene, width), indicator(scene)
+    if not scene.frozen:
+        shown = shown._replace(time="")
+    room = width - shown.width - 1
+    essential = [label for label in labels if label.is_filter or label.is_sample]
+    tabs = choose_tabs(screen, width, room - labels_width(essential), rooms)
+    rows = [tabs]
+    for _ in range(2):  # The last slot can shrink twice, if that makes room for another label.
+        rows.append(choose_tabs(screen, width, tabs_width(rows[-1]) - 1, rooms))
+    tabs = max(
+        (row for row in rows if len(row) == len(tabs)),
+        key=lambda row: _completeness(labels, room - tabs_width(row)),
+    )
+    labels = fit_labels(labels, room - tabs_width(tabs) - tabs[-1].is_open)
+    paint_tabs(frame, tabs)
+    x = paint_indicator(frame, 0, shown, BAR)
+    paint_labels(frame, x - labels_width(labels), 0, labels, BAR)
+
+
+def _completeness(labels: list[SourceLabel], room: int) -> tuple[int, bool]:
+    """Return a score for the labels that fit in `room` columns. The source counts least."""
+    fitting = fit_labels(labels, room)
+    return sum(1 + (label in labels[1:]) for label in fitting), fitting == labels
+
+
+def paint_last_rows(frame: Frame, scene: Scene, screen: ScreenName) -> None:
+    """Draw the bottom rows of the screen: the timeline and the footer. While the user is typing,
+    the input line replaces the footer.
+    """
+    if frame.height >= TIMELINE_MIN_HEIGHT and scene.now:
+        y, labels = frame.height - 2, source_labels(scene, frame.width)
+        if scene.line is not None:
+            paint_time_line(frame, scene, scene.line, y, labels)
+        else:
+            paint_last_minutes(frame, scene, y, labels)
+    if frame.height < 4:
+        return
+    if scene.typing is not None:
+        paint_input(frame, scene.typing)
+    else:
+        paint_footer(frame, scene, screen)

@@ -1,0 +1,429 @@
+"""The Compare tab: five architectures under the same fault schedule.
+
+The Availability panel has one strip per architecture on a common time axis. A strip's height is the
+share of operations that succeeded. The Results panel lists the measurements of each run. Simulated
+clusters produce the results, so the live cluster is not affected.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.config import ArchitectureName
+from cluster.experiments.compare_record import (
+    ARCHITECTURES,
+    SCHEDULES,
+    ArchitectureResult,
+    Comparison,
+    percent,
+    seconds,
+)
+from tui.draw.axis import TimeAxis
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.draw.sparkline import stacked_bar
+from tui.glyphs import SETS
+from tui.scene import CompareState, Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.glossary import explained_words, meaning
+from tui.screens.panels.wrapping import wrap
+from tui.status.text.external_systems import engine_info
+
+NAME: Final = 11
+"""Width in columns of the architecture names."""
+HEAD: Final = {
+    "succeeded": 10,
+    "outage": 8,
+    "lost writes": 13,
+    "stale reads": 13,
+    "2 masters": 11,
+    "moved": 8,
+}
+"""The columns of the results, each with its width including the gap before it."""
+SECOND: Final = 1_000_000
+ABOUT: Final = {
+    "kill-one": "a node other than the master is killed",
+    "kill-master": "the first master is killed",
+    "pause-master": "the first master is paused",
+    "split-2-3": "the network splits into 2 and 3 nodes",
+    "grow-5-to-6": "a sixth node joins",
+    "churn": "nodes fail, pause, join and leave",
+}
+_TABLE_WIDTH: Final = NAME + sum(HEAD.values())
+_VERDICT_MIN_WIDTH: Final = 70
+_SIDEBAR_MIN_WIDTH: Final = 160
+_SIDEBAR_WIDTH: Final = 48
+_COUNT: Final = len(ARCHITECTURES)
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame = Frame(width, height)
+    paint_chrome(frame, scene, "compare")
+    body = body_box(width, height)
+    if body.height < 6 or width < 20:
+        return frame
+    if (engine := engine_info(scene.view)) is not None and body.height >= 12:
+        note, body = body.split_top(1)
+        texts = [
+            f"This tab compares simulated clusters. It neither uses nor affects your {engine.engine} cluster.",
+            f"This tab runs simulations. It doesn't affect {engine.engine}.",
+        ]
+        frame.text(note.x + 1, note.y, first_fitting(texts, note.width - 2), "notice")
+    comparison = scene.compare.found.get(scene.compare.chosen)
+    has_sidebar = width >= _SIDEBAR_MIN_WIDTH and body.height >= 40
+    if has_sidebar:
+        sidebar, body = body.split_left(_SIDEBAR_WIDTH)
+        schedules, below = sidebar.split_top(3 * len(SCHEDULES) + 1)
+        _paint_schedule_list(frame, scene, schedules)
+        paint_below = _paint_measures if comparison is None else _paint_architectures
+        paint_below(frame, scene, below)
+    elif body.height >= 13:
+        schedules, body = body.split_top(4)
+        _paint_schedule_row(frame, scene, schedules, comparison)
+    if comparison is None:
+        if not has_sidebar and body.height >= 25:
+            body, measures = body.split_bottom(len(HEAD) + 2)
+            _paint_measures(frame, scene, measures)
+        _paint_architectures(frame, scene, body, invite=True)
+        return frame
+    row_height = 1 if body.height < 26 else 2 if body.height < 42 else 3
+    if row_height == 2 and body.height >= 27 and _verdict_rows(comparison, body.width) > 2:
+        row_height = 3
+    result_rows = 3 + _COUNT * row_height if body.height >= 16 else 0
+    strips, results = body.split_bottom(result_rows)
+    _paint_availability(frame, scene, strips, comparison, ARCHITECTURES)
+    _paint_results(frame, scene, results, comparison, row_height)
+    return frame
+
+
+def picture(found: Comparison, scene: Scene, width: int) -> Frame:
+    """Draw a comparison of architectures for export to a file. The frame is tall enough to show all
+    of the text.
+    """
+    state = CompareState(chosen=found.schedule, found={found.schedule: found})
+    scene = replace(scene, compare=state, exported=True)
+    about = wrap(found.about, width - 4)
+    mark_rows = len(_mark_rows(scene, found, width - 4))
+    row_height = _verdict_rows(found, width)
+    heights = len(about) + 2, 4 + mark_rows + 2 * len(found.rows), 3 + row_height * len(found.rows)
+    frame = Frame(width, sum(heights))
+    header, rest = Box(0, 0, width, frame.height).split_top(heights[0])
+    inner = paint_panel(frame, header, found.schedule, status=_origin(found))
+    for y, line in enumerate(about, inner.y):
+        frame.text(inner.x, y, line)
+    strips, results = rest.split_top(heights[1])
+    _paint_availability(frame, scene, strips, found, tuple(r.architecture for r in found.rows))
+    _paint_results(frame, scene, results, found, row_height)
+    return frame
+
+
+# --- schedules and descriptions --------------------------------------------------------------------
+
+
+def _paint_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) -> int:
+    """Draw the name of a fault schedule. A check mark is added once all architectures have results
+    for that schedule.
+    """
+    glyphs, state = SETS[scene.glyphs], scene.compare
+    selected = name == state.chosen
+    done = any(each == name and len(c.rows) == _COUNT for each, c in state.found.items())
+    frame.hit(x, y, len(name) + 2, 1, name)
+    x = frame.text(x, y, glyphs.here if selected else " ", "selection", bold=True)
+    if selected:
+        x = frame.text(x, y, name, "badge", bg="selection", bold=True)
+    else:
+        x = frame.text(x, y, name)
+    return frame.text(x, y, glyphs.yes if done else " ", "good")
+
+
+def _paint_schedule_row(
+    frame: Frame, scene: Scene, box: Box, comparison: Comparison | None
+) -> None:
+    inner = paint_panel(
+        frame, box, "Fault schedule", status=_origin(comparison) if comparison else ()
+    )
+    chosen = scene.compare.chosen
+    spare = inner.width + 2 - sum(len(name) + 2 for name in SCHEDULES)
+    x = inner.x - 1
+    for name in SCHEDULES if spare >= 0 else (chosen,):
+        x = _paint_schedule_name(frame, scene, x, inner.y, name)
+        x += max(0, min(2, spare // len(SCHEDULES)))
+    variants = (comparison.about if comparison else ABOUT[chosen], ABOUT[chosen])
+    frame.text(inner.x, inner.y + 1, first_fitting(variants, inner.width), "muted")
+
+
+def _paint_schedule_list(frame: Frame, scene: Scene, box: Box) -> None:
+    inner = paint_panel(frame, box, "Fault schedule")
+    for index, name in enumerate(SCHEDULES):
+        y = inner.y + 3 * index
+        _paint_schedule_name(frame, scene, inner.x - 1, y, name)
+        frame.text(inner.x, y + 1, ABOUT[name], "muted")
+        frame.hit(inner.x, y, inner.width, 2, name)
+
+
+def _origin(comparison: Comparison) -> tuple[str, ...]:
+    """Return descriptions of how a comparison was run, from longest to shortest."""
+    kind = "real processes" if comparison.real else "simulated"
+    seed = f"seed {comparison.seed}"
+    return f"{seed}, {comparison.rate_per_s:.0f} operations/s each, {kind}", f"{seed}, {kind}"
+
+
+def _definition(term: str, scene: Scene, width: int, rows: int) -> list[str]:
+    """Return a term's glossary definition as wrapped lines. If the definition needs more than
+    `rows` rows, only its first sentence is returned.
+    """
+    text = "".join(meaning(w.explanation, scene) for w in explained_words(term, "compare"))
+    lines = wrap(text, max(1, width))
+    if len(lines) > rows:
+        first = f"{text.partition('. ')[0].rstrip('.')}."
+        return wrap(first, max(2, width), max_lines=max(1, rows), placeholder="…")
+    return lines
+
+
+def _paint_measures(frame: Frame, scene: Scene, box: Box) -> None:
+    inner = paint_panel(frame, box, "Measurements")
+    step = inner.height // len(HEAD)
+    for index, term in enumerate(HEAD):
+        y = inner.y + index * step
+        frame.text(inner.x, y, term, "title", bold=True)
+        for row, line in enumerate(_definition(term, scene, inner.width - 13, step)):
+            frame.text(inner.x + 13, y + row, line, "muted")
+
+
+def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, invite: bool = False) -> None:
+    """Describe each architecture. `invite` adds a line that says how to start the comparison."""
+    inner = paint_panel(frame, box, "Architectures")
+    if invite:
+        line, inner = inner.split_top(2 if inner.height >= 2 * _COUNT + 2 else 1)
+        _paint_invitation(frame, scene, line)
+    step = max(1, inner.height // _COUNT)
+    tall = step >= 7
+    for index, name in enumerate(ARCHITECTURES[: inner.height]):
+        y = inner.y + index * step
+        frame.text(inner.x, y, name, "title", bold=True)
+        x = inner.x + NAME
+        if inner.width >= 70:
+            x = _paint_roles(frame, scene, x, y, name, tall=tall)
+        for row, line in enumerate(_definition(name, scene, inner.right - x, step)):
+            frame.text(x, y + row, line)
+
+
+def _paint_roles(
+    frame: Frame, scene: Scene, x: int, y: int, name: ArchitectureName, *, tall: bool
+) -> int:
+    """Draw an architecture's nodes with the master marked, and return the column after them."""
+    glyphs, nodes = SETS[scene.glyphs], 5
+    step = 11 if tall else 4
+    for index in range(1 if name == "single" else nodes):
+        is_master = index == 0 and name != "masterless"
+        shape = glyphs.crown if is_master else glyphs.alive
+        rows = ("", shape, "master" if is_master else "node", "") if tall else (shape,)
+        for row, text in enumerate(rows):
+            frame.text(x + index * step, y + row, text.center(step - 1), "title", bg="node.bg")
+    return x + nodes * step + 1
+
+
+def _paint_invitation(frame: Frame, scene: Scene, box: Box) -> None:
+    state = scene.compare
+    if state.trouble:
+        frame.text(box.x, box.y, fit(state.trouble, box.width), "bad")
+    elif state.playing is not None:
+        frame.text(box.x, box.y, fit(f"Running {state.playing}…", box.width), "warn")
+    elif scene.takes_keys:
+        x = paint_chip(frame, box.x, box.y, "enter", "accent") + 1
+        action = f"simulates {state.chosen} on each architecture."
+        variants = (f"{action} The live cluster is not affected.", action, "runs the comparison.")
+        frame.text(x, box.y, first_fitting(variants, box.right - x))
+
+
+# --- availability ----------------------------------------------------------------------------------
+
+
+def _paint_availability(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    comparison: Comparison,
+    names: tuple[ArchitectureName, ...],
+) -> None:
+    glyphs, state = SETS[scene.glyphs], scene.compare
+    status, role = _origin(comparison) if box.x else (), "muted"
+    if state.playing == comparison.schedule:
+        bar = glyphs.bar * 2 * state.rows_done + glyphs.ghost * 2 * (_COUNT - state.rows_done)
+        status, role = (f"{bar} {state.rows_done} of {_COUNT} done",), "warn"
+    elif state.trouble:
+        status, role = (fit(state.trouble, max(1, box.width - 24)),), "bad"
+    legend: list[StyledText] = [
+        [(glyphs.spark[6], "band"), (" all succeeded", "muted")],
+        [(glyphs.spark[3], "warn"), (" some failed", "muted")],
+        [(glyphs.dead, "bad"), (" all failed", "muted")],
+    ]
+    subtitle = first_fitting((comparison.about,) if box.x else (), box.width - 66)
+    inner = paint_panel(
+        frame, box, "Availability", subtitle=subtitle or "share of operations that succeeded",
+        status=status, status_role=role, legend=legend,
+    )  # fmt: skip
+    _, plot = inner.split_left(NAME)
+    axis = TimeAxis(plot.x, plot.width, 0, comparison.lasting_us)
+    captions = _mark_rows(scene, comparison, inner.width)[: max(0, inner.height - len(names) - 2)]
+    step = max(1, (inner.height - 2 - len(captions)) // max(1, len(names)))
+    _paint_marks(frame, scene, axis, inner.y, comparison, labelled=not captions)
+    results = {row.architecture: row for row in comparison.rows}
+    y = inner.y + 1
+    for index, name in enumerate(names[: max(0, inner.height - 1)]):
+        result, middle = results.get(name), y + step // 2
+        frame.text(inner.x, middle, name, "title" if result else "muted", bold=result is not None)
+        if result is not None:
+            _paint_strip(frame, scene, plot._replace(y=y, height=step), result, comparison)
+        elif state.playing != comparison.schedule:
+            frame.text(plot.x, middle, "not run", "muted")
+        elif index == len(results):
+            frame.text(plot.x, middle, "running…", "warn")
+        y += step
+    if y < inner.bottom:
+        _paint_time_axis(frame, scene, axis, y)
+    for row, caption in enumerate(captions, inner.bottom - len(captions)):
+        frame.runs(inner.x, row, caption)
+
+
+def _mark_shape(scene: Scene, *, harm: bool) -> tuple[str, str]:
+    down, up = "v^" if scene.glyphs == "ascii" else "▼▲"
+    return (down, "bad") if harm else (up, "good")
+
+
+def _paint_marks(
+    frame: Frame, scene: Scene, axis: TimeAxis, y: int, comparison: Comparison, *, labelled: bool
+) -> None:
+    starts = [axis.x + axis.column(mark.at_us) for mark in comparison.marks]
+    ends = [*starts, axis.x + axis.width + 1][1:]
+    for mark, x, end in zip(comparison.marks, starts, ends, strict=True):
+        frame.text(x, y, *_mark_shape(scene, harm=mark.harm), bold=True)
+        if labelled:
+            frame.text(x + 2, y, first_fitting((mark.text,), end - x - 3), "muted")
+
+
+def _mark_rows(scene: Scene, comparison: Comparison, width: int) -> list[StyledText]:
+    """Return lines of text that list the timed events of a fault schedule. Each line contains as
+    many events as fit.
+    """
+    rows: list[StyledText] = []
+    used = width
+    for mark in comparison.marks:
+        text = fit(f" {mark.at_us / SECOND:.1f} s  {mark.text}", width - 1)
+        if used + 4 + len(text) > width:
+            rows.append([])
+            used = -3
+        else:
+            rows[-1].append(("   ", ""))
+        rows[-1] += [_mark_shape(scene, harm=mark.harm), (text, "")]
+        used += 4 + len(text)
+    return rows
+
+
+def _paint_strip(
+    frame: Frame, scene: Scene, box: Box, result: ArchitectureResult, comparison: Comparison
+) -> None:
+    tried, succeeded = [0] * box.width, [0] * box.width
+    for bucket in result.strip if box.width else ():
+        start = min(box.width - 1, bucket.began * box.width // comparison.lasting_us)
+        end = (bucket.began + comparison.bucket_us) * box.width // comparison.lasting_us
+        for column in range(start, min(box.width, max(start + 1, end))):
+            tried[column] += bucket.tried
+            succeeded[column] += bucket.ok
+    # A full strip is lower than its box, which leaves a gap below the strip above it.
+    full = 1 - min(1, box.height / 4) / box.height
+    for x, (total, ok) in enumerate(zip(tried, succeeded, strict=True), box.x):
+        if ok:
+            share = full if ok == total else min(full * ok / total, full - 0.125 / box.height)
+            for up, char in enumerate(stacked_bar(share, box.height, scene.glyphs), 1):
+                frame.text(x, box.bottom - up, char, "band" if ok == total else "warn")
+        elif total:
+            frame.text(x, box.bottom - 1, SETS[scene.glyphs].dead, "bad")
+
+
+def _paint_time_axis(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None:
+    frame.text(axis.x, y, SETS[scene.glyphs].line * axis.width, "border")
+    step = 5 if axis.span_us <= 25 * SECOND else 10
+    for second in range(0, axis.span_us // SECOND + 1, step):
+        label = f"{second} s"
+        frame.text(
+            axis.x + min(axis.column(second * SECOND), axis.width - len(label)), y, label, "muted"
+        )
+
+
+# --- results ---------------------------------------------------------------------------------------
+
+
+def figures_of(row: ArchitectureResult) -> list[tuple[str, str]]:
+    """Return the text and the colour role of each measurement, in the column order of `HEAD`."""
+    measures = row.measures
+    share = measures.total.share
+    lost = f"{measures.lost_count:,}/{measures.acknowledged:,}"
+    both = measures.dual_master_us
+    return [
+        ("–" if share is None else percent(share), "" if share and share > 0.99 else "warn"),
+        (seconds(measures.longest_outage.us), ""),
+        (lost, "bad" if measures.lost_count else ""),
+        (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
+        (seconds(both) if row.reigns else "–", "bad" if both else ""),
+        (percent(row.moved_share), "warn" if row.moved_share > 0.5 else ""),
+    ]
+
+
+def _verdict_rows(comparison: Comparison, panel_width: int) -> int:
+    """Return the height, in rows, of one architecture's entry in the results table. The height fits
+    the measurements and the longest written conclusion.
+    """
+    beside = panel_width - 4 - _TABLE_WIDTH - 3
+    width, above = (beside, 0) if beside >= _VERDICT_MIN_WIDTH else (panel_width - 4 - NAME, 1)
+    return above + max(
+        (len(wrap(row.verdict, max(2, width))) for row in comparison.rows), default=1
+    )
+
+
+def _paint_results(
+    frame: Frame, scene: Scene, box: Box, comparison: Comparison, row_height: int
+) -> None:
+    losing = [row.architecture for row in comparison.rows if row.measures.lost_count]
+    complete = len(comparison.rows) == _COUNT
+    status = f"{SETS[scene.glyphs].yes} no acknowledged write lost" if complete else ""
+    if losing:
+        status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
+    legend: list[StyledText] = [
+        [("lost writes: lost/acknowledged", "muted")],
+        [("moved: replicas that changed nodes", "muted")],
+    ]
+    inner = paint_panel(
+        frame,
+        box,
+        "Results",
+        status=(status,),
+        status_role="bad" if losing else "good",
+        legend=legend,
+    )
+    if not inner.height:
+        return
+    spare = inner.width - _TABLE_WIDTH
+    padding = max(0, spare // len(HEAD)) if spare - 3 < _VERDICT_MIN_WIDTH else 0
+    edges: dict[str, int] = {}
+    x = inner.x + NAME
+    for heading, width in HEAD.items():
+        x += width + padding
+        if x <= inner.right:
+            edges[heading] = x
+            frame.right(x, inner.y, heading, "muted")
+    beside = inner.right - x - 3 >= _VERDICT_MIN_WIDTH
+    verdict_x, skipped = (x + 3, 0) if beside else (inner.x + NAME, 1)
+    for index, result in enumerate(comparison.rows):
+        y = inner.y + 1 + index * row_height
+        frame.text(inner.x, y, result.architecture, "title", bold=True)
+        for edge, (text, role) in zip(edges.values(), figures_of(result), strict=False):
+            frame.right(edge, y, text, role, bold=role == "bad")
+        if row_height > skipped:
+            width = max(2, inner.right - verdict_x)
+            lines = wrap(result.verdict, width, max_lines=row_height - skipped, placeholder="…")
+            for row, line in enumerate(lines, y + skipped):
+                frame.text(verdict_x, row, line, "muted")

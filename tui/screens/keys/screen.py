@@ -1,0 +1,285 @@
+"""The Keys tab: a list of keys, and the replicas, history and reads of the selected key.
+
+Each row of the Replicas panel is one node's own answer (`tui.dashboard.key_inspector`). If the nodes can't be
+queried, the panel gives the reason and shows the key's replicas according to the ring. The History
+panel adds what the trace still holds about the key.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from cluster.rooms.behaviour import room_of
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene, clock
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.observed.keys import paint_keys_screen
+from tui.screens.panels.followed import followed_key
+from tui.screens.panels.ring_state import ring_state
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.key_detail import (
+    KEY_TARGET,
+    count_replaced_values,
+    format_context,
+    history,
+    relation,
+    replica_summary,
+    used_keys,
+    value_text,
+)
+from tui.status.state.coverage import common_ring, node_state
+from tui.status.state.placement import Location, locate_key
+from tui.status.text.external_systems import engine_info, unavailable_reason
+from tui.view.format import StatusLine, counted, latency, listed, running_duration
+from tui.view.key_operation import describe_operation, shorten
+from tui.view.model import CopyRelation, Inspection, KeyCopy, KeyReading
+from tui.view.text_width import text_width
+
+USED_MAX: Final = 200
+"""Maximum number of keys whose last use is looked up in the trace."""
+LIST_MIN_WIDTH: Final = 110
+"""Terminal width from which the list of keys is beside the details instead of above them."""
+Owners = tuple[NodeId, ...]
+_VERSIONS: Final[dict[CopyRelation, tuple[str, str]]] = {
+    "newest": ("newest", "good"),
+    "behind": ("stale", "warn"),
+    "apart": ("concurrent", "bad"),
+    "nothing": ("absent", "muted"),
+    "unknown": ("unknown", "faint"),
+}
+_OUTCOME_ROLES: Final = {"ok": "good", "failed": "bad", "unknown": "warn"}
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame = Frame(width, height)
+    paint_chrome(frame, scene, "key")
+    if engine_info(scene.view) is not None and ring_state(scene).table is None:
+        paint_keys_screen(frame, replace(scene, partition=None), body_box(width, height))
+        return frame
+    seen = scene.inspection
+    if not seen.key:
+        seen = replace(seen, key=followed_key(scene))
+    keys = seen.offered or ((seen.key,) if seen.key else ())
+    body = body_box(width, height)
+    if width >= LIST_MIN_WIDTH:
+        left, body = body.split_left(62 if width >= 170 else 32)
+        _paint_key_column(frame, scene, left, keys, seen.typing or seen.key)
+    else:
+        top, body = body.split_top(3)
+        _paint_key_row(frame, scene, top, keys, seen.typing or seen.key)
+    body = _paint_replicas(frame, scene, body, seen)
+    body = _paint_operation(frame, scene, body, seen.key)
+    if seen.readings and body.height >= len(seen.readings) + 5:
+        body, bottom = body.split_bottom(len(seen.readings) + 2)
+        _paint_reads(frame, bottom, seen.readings)
+    _paint_history(frame, scene, body, seen)
+    return frame
+
+
+def _line(frame: Frame, box: Box, row: int, text: str, role: str = "", column: int = 0) -> None:
+    """Write one line of a panel, shortened to the panel's width."""
+    if row < box.height and box.width - column > 1:
+        frame.text(box.x + column, box.y + row, shorten(text, box.width - column), role)
+
+
+# --- the list of keys -----------------------------------------------------------------------------
+
+
+def _empty_list_text(scene: Scene) -> str:
+    if engine_info(scene.view) is None:
+        return "No key was traced yet."
+    return "Press / to look up a key." if scene.takes_keys else "No key was looked up."
+
+
+def _paint_key_column(
+    frame: Frame, scene: Scene, box: Box, keys: tuple[str, ...], selected: str
+) -> None:
+    inner = paint_panel(frame, box, "Keys", subtitle="recently used")
+    if not keys:
+        _line(frame, inner, 0, _empty_list_text(scene), "muted")
+    first = max(0, keys.index(selected) - inner.height + 1) if selected in keys else 0
+    detailed = inner.width >= 50
+    key_width = inner.width - (25 if detailed else 2)
+    uses = used_keys(scene.view.trace, USED_MAX) if detailed else {}
+    for row, key in enumerate(keys[first : first + inner.height]):
+        y = inner.y + row
+        _paint_key(frame, inner.x, y, key, key_width, selected=key == selected)
+        if (use := uses.get(key)) is not None:
+            action = "written" if use.written else "read"
+            frame.right(
+                inner.right, y, f"{action} {running_duration(scene.now - use.at)} ago", "muted"
+            )
+
+
+def _paint_key_row(
+    frame: Frame, scene: Scene, box: Box, keys: tuple[str, ...], selected: str
+) -> None:
+    index = keys.index(selected) if selected in keys else 0
+    status = (f"{index + 1} of {len(keys)}",) if keys else ()
+    inner = paint_panel(frame, box, "Keys", subtitle="recently used", status=status)
+    if not keys:
+        _line(frame, inner, 0, _empty_list_text(scene), "muted")
+    x = inner.x
+    for key in keys[max(0, index - 1) :] if inner.height else ():
+        if x + min(text_width(key), 30) + 2 > inner.right:
+            break
+        x = _paint_key(frame, x, inner.y, key, 30, selected=key == selected) + 2
+
+
+def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: bool) -> int:
+    text = f"{'◆' if selected else ' '} {shorten(key, width)}"
+    end = frame.text(x, y, text, "accent" if selected else "", bold=selected)
+    frame.hit(x, y, end - x, 1, KEY_TARGET + key)
+    return end
+
+
+# --- the replicas ---------------------------------------------------------------------------------
+
+
+def _paint_replicas(frame: Frame, scene: Scene, area: Box, seen: Inspection) -> Box:
+    """Paint the Replicas panel at the top of the area, and return the rest of the area."""
+    ring = common_ring(scene.view.nodes, scene.now)
+    location = locate_key(ring, seen.key) if ring is not None and seen.key else None
+    owners = location.replicas if location is not None else ()
+    unreported = unavailable_reason(scene.view, "copies")
+    summary = StatusLine(unreported, "muted") if unreported else replica_summary(seen, owners)
+    notes = [(line, summary.tone) for line in wrap(summary.text, max(10, area.width - 4))[:3]]
+    if (room := room_of(seen.key.encode())) is not None:
+        notes.append((f"This key is the record of room {room}.", "muted"))
+    copies = {copy.node: copy for copy in seen.copies}
+    holders = [copy.node for copy in seen.copies if copy.held is not None and copy.held.siblings]
+    nodes = list(dict.fromkeys((*owners, *holders)))
+    gap = 1 if area.height >= 26 else 0
+    table_rows = gap + 1 + len(nodes) if nodes else 0
+    box, rest = area.split_top(len(notes) + table_rows + 2)
+    title = f"Replicas of {shorten(seen.key, max(8, area.width - 36))}" if seen.key else "Replicas"
+    inner = paint_panel(frame, box, title, status=_location_labels(location))
+    for row, (text, role) in enumerate(notes):
+        _line(frame, inner, row, text, role)
+    _, table = inner.split_top(len(notes) + gap)
+    if nodes:
+        rows = [(copies.get(name, KeyCopy(name, 0)), name in owners) for name in nodes]
+        _paint_table(frame, scene, table, seen, rows)
+    return rest
+
+
+def _location_labels(location: Location | None) -> tuple[str, ...]:
+    if location is None:
+        return ()
+    if location.slot is not None:
+        return (f"slot {location.slot}",)
+    partition = f"partition {location.partition}"
+    return (f"hash 0x{location.hash:08x}, {partition}", partition)
+
+
+def _paint_table(
+    frame: Frame, scene: Scene, box: Box, seen: Inspection, rows: list[tuple[KeyCopy, bool]]
+) -> None:
+    """Draw a table of each node's copy of a key. Each item of `rows` contains a node's response and
+    whether that node is a replica of the key.
+    """
+    role_x = min(24, max(4, *(len(copy.node) for copy, _ in rows))) + 4
+    version_x, vector_x = role_x + 10, role_x + 22
+    value_x = vector_x + (26 if box.width >= 100 else 16)
+    headings = [(2, "node"), (role_x, "role")]
+    if seen.copies:
+        headings += [(version_x, "version"), (vector_x, "version vector"), (value_x, "value")]
+    for column, heading in headings:
+        _line(frame, box, 0, heading, "muted", column)
+    for row, (copy, is_replica) in enumerate(rows[: max(0, box.height - 1)], start=1):
+        if copy.node in scene.view.nodes:
+            state = node_state(scene.view, copy.node, scene.now)
+            _line(frame, box, row, state.glyph(scene.glyphs), state.role)
+        name = shorten(copy.node, role_x - 4)
+        _line(frame, box, row, name, "selection" if copy.node == scene.selected else "title", 2)
+        if copy.node == scene.selected:
+            _line(frame, box, row, SETS[scene.glyphs].here, "selection", 1)
+        frame.hit(box.x, box.y + row, min(role_x, box.width), 1, copy.node)
+        role = ("replica", "") if is_replica else ("fallback", "warn")
+        _line(frame, box, row, *role, role_x)
+        if not seen.copies:
+            continue
+        _line(frame, box, row, *_VERSIONS[relation(copy, seen.copies)], version_x)
+        if copy.held is None:
+            _line(frame, box, row, copy.trouble or "not queried yet", "faint", vector_x)
+            continue
+        context = shorten(format_context(copy.held.context), value_x - vector_x - 1)
+        _line(frame, box, row, context, "", vector_x)
+        values = [value_text(sibling) for sibling in copy.held.siblings]
+        _line(frame, box, row, " | ".join(values) or "–", "warn" if values[1:] else "", value_x)
+
+
+# --- the user's operation, the history and the reads ----------------------------------------------
+
+
+def _paint_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Box:
+    """Draw the result of the user's last operation, if that operation was on this key. Return the
+    part of the area that is still free.
+    """
+    operation = scene.operation
+    if operation is None or operation.key != key or operation.at > scene.now or area.height < 3:
+        return area
+    lines = wrap(describe_operation(operation, 200), max(10, area.width - 4))[:3]
+    box, rest = area.split_top(len(lines) + 2)
+    inner = paint_panel(frame, box, "Your last operation", status=(clock(scene, operation.at, 0),))
+    for row, line in enumerate(lines):
+        _line(frame, inner, row, line, _OUTCOME_ROLES.get(operation.outcome, ""))
+    return rest
+
+
+def _paint_history(frame: Frame, scene: Scene, box: Box, seen: Inspection) -> None:
+    if box.height < 3 or engine_info(scene.view) is not None:
+        return
+    events = history(seen.copies, scene.view.trace, seen.key, scene.now) if seen.key else []
+    hidden = max(0, len(events) - (box.height - 2))
+    notes = [f"{counted(hidden, 'earlier event')} not shown"] if hidden else []
+    if older := count_replaced_values(seen.copies):
+        notes.append(f"{counted(older, 'older value')} replaced")
+    inner = paint_panel(
+        frame,
+        box,
+        "History",
+        subtitle="newest last",
+        status=(", ".join(notes), *notes),
+        legend=[[("Only a sample of operations is traced.", "faint")]],
+    )
+    if not events:
+        _line(frame, inner, 0, "The recent trace has no operation on this key.", "muted")
+        if scene.writable and scene.takes_keys:
+            _line(frame, inner, 1, "Press w to write a key of your own.", "muted")
+    events = events[hidden:]
+    text_x = 16 + max((len(event.dot or event.node) for event in events), default=0)
+    for row, event in enumerate(events):
+        _line(frame, inner, row, clock(scene, event.at, 3), "faint")
+        _line(frame, inner, row, event.dot or event.node, "title", 14)
+        _line(frame, inner, row, event.text, "" if event.tone == "plain" else event.tone, text_x)
+
+
+def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReading, ...]) -> None:
+    subtitle = f"what a client gets now via {readings[0].through}"
+    inner = paint_panel(frame, box, "Reads", subtitle=subtitle)
+    for row, reading in enumerate(readings):
+        _line(frame, inner, row, f"R={reading.r}" if reading.r else "default quorum", "muted")
+        role = "" if reading.status in (200, 404) else "warn"
+        _line(frame, inner, row, _describe_read(reading), role, 16)
+
+
+def _describe_read(reading: KeyReading) -> str:
+    source = f"from {listed(reading.replicas)} in {latency(reading.took_us)}"
+    match reading.status:
+        case 200:
+            return f"one value, {source}"
+        case 300:
+            return f"siblings, {source}"
+        case 404:
+            return f"not found, {source}"
+        case 0:
+            return "no response"
+        case status:
+            return f"HTTP {status}: {reading.detail}"

@@ -1,0 +1,337 @@
+"""The Gossip tree and Gossip spread panels: how the latest membership change reached each node.
+
+Observed times are those that the nodes reported, counted from the first node that knew. The prediction
+(`tui.status.details.metrics`) models gossip alone, with the fan-out and period of the nodes' profile.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from cluster.membership.members import MemberState, NodeId
+from tui.draw.frame import Frame, Jump, StyledText
+from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.draw.sparkline import spark
+from tui.glyphs import SETS, spell_for_glyphs
+from tui.scene import Scene
+from tui.screens.panels.forecast import profile_of
+from tui.screens.panels.matrix_tiles import node_labels
+from tui.screens.panels.parts import state_glyph
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.metrics import GossipForecast, gossip_forecast
+from tui.status.state.agreement import Agreement, agreement, suspected_by_majority
+from tui.status.text.event_log import belief_text
+from tui.status.text.external_systems import engine_info, has_suspect_state, never_responded
+from tui.view.format import counted, duration, latency, listed
+from tui.view.model import Belief, Memo
+from tui.view.series import Series
+from tui.view.text_width import text_width
+
+SPREAD_HEIGHT: Final = 5
+_TIME_WIDTH: Final = 8
+_CAPTION: Final = "Each node that learns of a change gossips it to a few random peers."
+_ORIGINS: Final = {
+    "probe": ("its own probe failed", "probe failed"),
+    "timer": ("suspicion timed out", "timed out"),
+    "boot": ("known at startup", "at startup"),
+    "operator": ("operator command", "operator"),
+    "gossip": ("source not reported", "gossip"),
+}
+
+
+class News(Struct, frozen=True):
+    """A membership change, and the nodes that know it."""
+
+    subject: NodeId
+    holders: dict[NodeId, Belief]
+    """The nodes that know the change, in the order in which they learned it."""
+    unaware: tuple[NodeId, ...]
+
+    @property
+    def first(self) -> Belief:
+        return next(iter(self.holders.values()))
+
+
+class _Branch(NamedTuple):
+    name: NodeId
+    belief: Belief
+    prefix: str
+    """The lines of the tree in front of the name."""
+
+
+_NEWS: Final = Memo[News | None](8)
+
+
+def latest_news(scene: Scene) -> News | None:
+    """Return the most recent membership change. Changes about a node with an ongoing incident take
+    priority.
+
+    An isolated node suspects all other nodes, so its view is ignored. In a network split, a change
+    can spread only within the side where it started.
+    """
+    judged = agreement(scene.view, scene.now)
+
+    def choose() -> News | None:
+        failed = {incident.subject for incident in scene.view.incidents if not incident.ended}
+        ignored = suspected_by_majority(judged.subjects, judged.observers)
+        changes = [_news_about(scene, judged, name, ignored) for name in judged.subjects]
+        return max(
+            filter(None, changes),
+            key=lambda n: (n.subject in failed, n.first.since, n.subject == scene.selected),
+            default=None,
+        )
+
+    return _NEWS.get(judged, scene.selected, choose)
+
+
+def _news_about(
+    scene: Scene, judged: Agreement, name: NodeId, ignored: frozenset[NodeId]
+) -> News | None:
+    subject, nodes = judged.subjects[name], scene.view.nodes
+    holders = [
+        (observer, belief)
+        for observer in judged.observers
+        if (belief := nodes[observer].beliefs.get(name)) is not None
+        and observer not in subject.late
+        and observer not in ignored
+    ]
+    unaware = tuple(observer for observer in subject.late if observer not in ignored)
+    # External systems don't report the age of beliefs that are older than the first poll.
+    undated = engine_info(scene.view) is not None and all(b.via == "boot" for _, b in holders)
+    if (
+        undated
+        or never_responded(scene.view, name)
+        or not holders
+        or len(holders) + len(unaware) < 2
+    ):
+        return None
+    return News(name, dict(sorted(holders, key=lambda item: (item[1].since, item[0]))), unaware)
+
+
+def measured_time(scene: Scene, us: int) -> str:
+    """Format a duration. For a polled system, a duration shorter than the poll interval is shown as
+    "< interval".
+    """
+    engine = engine_info(scene.view)
+    if engine is not None and us < engine.every_us:
+        return f"< {duration(engine.every_us)}"
+    return latency(us)
+
+
+def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_forecast: bool) -> None:
+    """Draw the path along which gossip spread the latest membership change.
+
+    `with_forecast` adds the predicted spread time to the bottom border.
+    """
+    news, gossips = latest_news(scene), has_suspect_state(scene.view)
+    title = "Gossip tree" if gossips else "Detection order"
+    if news is None:
+        event = "spread between nodes" if gossips else "been detected by several nodes"
+        inner = paint_panel(frame, box, title)
+        _paint_wrapped(frame, inner, f"No membership change has {event} yet.")
+        return
+    _, role = state_glyph(SETS[scene.glyphs], news.first.state)
+    label = node_labels(scene, 12)[news.subject]
+    status = [belief_text(NodeId(name), news.first.state) for name in (news.subject, label)]
+    if role == "dead" and news.subject in agreement(scene.view, scene.now).apart:
+        status = [f"{name} marked dead" for name in (news.subject, label)]  # It is still running.
+    inner = paint_panel(
+        frame,
+        box,
+        title,
+        status=status,
+        status_role=role,
+        legend=_tree_legend(scene, news, with_forecast=with_forecast),
+    )
+    if inner.height < 1 or inner.width < _TIME_WIDTH + 12:
+        return
+    branches = _branches(news)
+    rows = inner.height - bool(news.unaware)
+    shown = branches if len(branches) <= rows else branches[: max(0, rows - 1)]
+    step = 2 if 2 * len(branches) + 1 <= rows else 1
+    y = inner.y + step - 1
+    labels = node_labels(scene, 8 if inner.width < 60 else 20)
+    for branch in shown:
+        line = Box(inner.x, y, inner.width, step)
+        _paint_branch(frame, scene, line, branch, labels[branch.name], news.first.since)
+        y += step
+    if len(shown) < len(branches) and rows:
+        frame.text(inner.x + _TIME_WIDTH + 1, y, f"… {len(branches) - len(shown)} more", "muted")
+        y += 1
+    if news.unaware:
+        names = listed([NodeId(labels[name]) for name in news.unaware])
+        variants = [f"not reached: {each}" for each in (names, counted(len(news.unaware), "node"))]
+        frame.text(inner.x, y, first_fitting(variants, inner.width), "warn")
+        y += 1
+    if engine_info(scene.view) is None:
+        _paint_wrapped(frame, inner.split_top(y + 1 - inner.y)[1], _CAPTION, at_bottom=True)
+
+
+def _paint_wrapped(frame: Frame, box: Box, text: str, *, at_bottom: bool = False) -> None:
+    """Draw a caption if all of it fits."""
+    lines = wrap(text, max(1, box.width))
+    if len(lines) <= box.height:
+        for y, line in enumerate(lines, box.bottom - len(lines) if at_bottom else box.y):
+            frame.text(box.x, y, line, "faint")
+
+
+def _tree_legend(scene: Scene, news: News, *, with_forecast: bool) -> list[StyledText]:
+    count = len(news.holders)
+    took = measured_time(scene, max(b.since for b in news.holders.values()) - news.first.since)
+    reached = f"{count} of {count + len(news.unaware)}" if news.unaware else f"{count} in {took}"
+    entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
+    if with_forecast and (comparison := spread_comparison(scene)) is not None:
+        entries.append([("predicted ", "muted"), (latency(comparison.spread.all_us), "")])
+    return entries
+
+
+def _branches(news: News) -> list[_Branch]:
+    """Return the nodes in tree order, each under the node from which it received the change."""
+    children: dict[NodeId, list[NodeId]] = {}
+    roots: list[NodeId] = []
+    seen: set[NodeId] = set()
+    for name, belief in news.holders.items():
+        teller = news.holders.get(belief.teller)
+        # With equal times, two nodes can name each other, and the first one becomes the root.
+        if (
+            teller is not None
+            and belief.teller != name
+            and teller.since <= belief.since
+            and (belief.teller in seen or teller.teller != name)
+        ):
+            children.setdefault(belief.teller, []).append(name)
+        else:
+            roots.append(name)
+        seen.add(name)
+    branches: list[_Branch] = []
+    pending = [(root, "", "") for root in reversed(roots)]
+    while pending:
+        name, prefix, indent = pending.pop()
+        branches.append(_Branch(name, news.holders[name], prefix))
+        for index, child in enumerate(reversed(children.get(name, []))):
+            fork, below = (" ├▶", " │ ") if index else (" └▶", "   ")
+            pending.append((child, indent + fork, indent + below))
+    return branches
+
+
+def _paint_branch(
+    frame: Frame, scene: Scene, box: Box, branch: _Branch, label: str, start: int
+) -> None:
+    """Draw one node of the gossip tree. If the box is two rows high, the upper row contains only
+    the tree's connecting lines.
+    """
+    delay = measured_time(scene, branch.belief.since - start)
+    frame.right(box.x + _TIME_WIDTH, box.y, "" if delay.startswith("<") else f"+{delay}", "muted")
+    x = box.x + _TIME_WIDTH + 1
+    room = box.right - x - text_width(label) - 2
+    prefix = branch.prefix[max(0, len(branch.prefix) - room) :]
+    if box.height > 1 and prefix:
+        frame.text(x, box.y - 1, spell_for_glyphs(f"{prefix[:-2]}│", scene.glyphs), "gossip")
+    x = frame.text(x, box.y, spell_for_glyphs(prefix, scene.glyphs), "gossip")
+    if branch.prefix:
+        end = frame.text(x, box.y, f" {label} ", "title", bg="done.bg", bold=True)
+    else:
+        end = paint_chip(frame, x, box.y, label, "gossip")
+    frame.hit(x, box.y, end - x, 1, Jump("node", branch.name))
+    if has_suspect_state(scene.view):
+        frame.text(end + 1, box.y, first_fitting(_source(branch), box.right - end - 1), "muted")
+
+
+def _source(branch: _Branch) -> tuple[str, ...]:
+    """Return labels that say how a node learned of the membership change, from longest to shortest."""
+    via, teller = branch.belief.via, branch.belief.teller
+    if teller in ("", branch.name):
+        if via == "timer" and branch.belief.state is MemberState.REMOVED:
+            return "removal timer expired", "timer"
+        return _ORIGINS.get(via, ("detected locally", "detected"))
+    channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
+    return f"{channel} from {teller}", channel
+
+
+class SpreadComparison(Struct, frozen=True):
+    """How fast a membership change actually spread by gossip, together with the predicted speed."""
+
+    observed_us: tuple[int, ...]
+    """The time at which each node learned the change, counted from the first node."""
+    spread: GossipForecast
+    elapsed_us: int
+    """The time since the first node learned the change."""
+
+    @property
+    def all_know(self) -> bool:
+        return len(self.observed_us) == self.spread.nodes
+
+    @property
+    def half_us(self) -> int:
+        """The time by which half of the nodes had learned of the change, or -1 if fewer than half
+        have learned of it.
+        """
+        half = (self.spread.nodes + 1) // 2 - 1
+        return self.observed_us[half] if half < len(self.observed_us) else -1
+
+
+def spread_comparison(scene: Scene) -> SpreadComparison | None:
+    """Compare the observed spread of the latest membership change with the predicted spread.
+
+    Return None if there is no change or the nodes' configuration profile is unknown.
+    """
+    news, config = latest_news(scene), profile_of(scene)
+    if news is None or config is None:
+        return None
+    start = news.first.since
+    nodes = len(news.holders) + len(news.unaware)
+    # A suspect node still receives gossip, so it is one more possible target. A dead node is not.
+    targets = nodes - 1 + (news.first.state <= MemberState.SUSPECT)
+    spread = gossip_forecast(nodes, targets, config.membership)
+    if spread is None:
+        return None
+    observed = tuple(belief.since - start for belief in news.holders.values())
+    return SpreadComparison(observed, spread, max(0, scene.now - start))
+
+
+def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw a chart of how many nodes knew of the latest membership change over time. The predicted
+    curve is drawn below the observed curve.
+    """
+    comparison = spread_comparison(scene)
+    if comparison is None or box.height < SPREAD_HEIGHT:
+        return
+    spread, observed = comparison.spread, comparison.observed_us
+    inner = paint_panel(
+        frame,
+        box,
+        "Gossip spread",
+        status=[f"fan-out {spread.fanout} every {latency(spread.period_us)}"],
+    )
+    known_until = observed[-1] if comparison.all_know else max(observed[-1], comparison.elapsed_us)
+    span = max(spread.all_us, known_until)
+    x, columns = inner.x + 10, inner.width - 26
+    frame.text(x, inner.y, "0", "faint")
+    frame.right(x + columns, inner.y, latency(span), "faint")
+    frame.right(inner.right - 8, inner.y, "half", "muted")
+    frame.right(inner.right, inner.y, "all", "muted")
+    rows = (
+        ("observed", observed, comparison.half_us, observed[-1] if comparison.all_know else -1, "gossip"),
+        ("predicted", spread.times_us, spread.half_us, spread.all_us, "faint"),
+    )  # fmt: skip
+    for y, (label, times, half_us, all_us, role) in enumerate(rows, inner.y + 1):
+        frame.text(inner.x, y, label, "muted")
+        curve = _curve(times, span, columns, span if all_us >= 0 else known_until)
+        frame.text(x, y, spark(curve, float(spread.nodes), scene.glyphs), role)
+        for right, us in ((inner.right - 8, half_us), (inner.right, all_us)):
+            frame.right(right, y, latency(us) if us >= 0 else "not yet", "" if us >= 0 else "warn")
+
+
+def _curve(times: tuple[int, ...], span: int, columns: int, known_until: int) -> Series:
+    """Return a chart series that shows how a membership change spread. Each value is the number of
+    nodes that knew of the change by the end of one column's time range.
+    """
+    return [
+        float(bisect_right(times, min(span * (column + 1) // columns, known_until)))
+        if span * column // columns <= known_until
+        else None
+        for column in range(columns)
+    ]

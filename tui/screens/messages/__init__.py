@@ -1,0 +1,1 @@
+"""The Messages tab, and the Messages panel of the Overview."""

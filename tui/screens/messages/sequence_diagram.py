@@ -1,0 +1,296 @@
+"""Draws a sequence diagram: one lifeline for each participant, with time running down.
+
+      ms   client        n1          n2
+     0.0      ├─── put ──▶│           │
+     0.2      │           ├── write ─▶│
+     2.3      │           │◀╌╌ ack ╌╌╌┤
+     2.3      │   ✓ quorum: 2 of 3    │
+
+Labels are above the arrows if there are enough rows, and inside the arrows otherwise. A diagram
+that is still too tall scrolls to keep one row in view.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final, Literal, NamedTuple
+
+from cluster.membership.members import NodeId
+from tui.draw.frame import Frame, ink_at, ink_index
+from tui.draw.panel import Box, first_fitting, paint_chip
+from tui.scene import Scene
+from tui.status.state.agreement import sides
+from tui.status.state.coverage import node_state
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
+from tui.status.stories.story_selection import ROW_TARGET
+from tui.view.format import cut_name, short_names
+
+LANE_GAP_MIN: Final = 8
+LANE_GAP_MAX: Final = 26
+"""Columns between two lifelines."""
+ALL_NODES_MAX: Final = 7
+"""Number of nodes up to which those that take no part also get a lifeline."""
+TIME_COLUMNS: Final = 7
+"""Width of the margin that holds the times."""
+
+_ROW_HEIGHTS: Final = ((4, 3), (3, 2), (2, 2), (2, 1))
+"""Heights of an arrow and of a chip, from the most spacious layout to the tightest."""
+_NOTE_BACKGROUNDS: Final = {"good": "good.bg", "warn": "warn.bg", "bad": "bad.bg"}
+
+
+class Lane(NamedTuple):
+    name: NodeId
+    state: Literal["client", "up", "doubtful", "down"]
+    glyph: str = ""
+    side: int = 0
+    """The side of a network split. A wall is drawn where it changes."""
+
+
+def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[Lane, ...]:
+    """Return the lifelines that fit in `width` columns, from left to right."""
+    capacity = max(1, (width - 5) // LANE_GAP_MIN + 1)
+    ends = Counter(name for row in diagram.rows for name in (row.source, row.target))
+    has_client = ends.pop(CLIENT, 0) > 0
+    side_of = _sides(scene, diagram)
+    wanted = dict.fromkeys([*(name for name, _ in ends.most_common()), *diagram.roles])
+    wanted |= dict.fromkeys([CLIENT] if has_client else [])
+    nodes = scene.view.nodes
+    if len(nodes) <= ALL_NODES_MAX and len(wanted.keys() | nodes.keys()) <= capacity:
+        wanted |= dict.fromkeys(nodes)
+    for name, side in side_of.items():
+        if all(side_of.get(other) != side for other in wanted):
+            wanted[name] = None
+    lanes = [_lane(scene, diagram, name, side_of) for name in list(wanted)[:capacity]]
+    lanes.sort(key=lambda lane: (lane.name != CLIENT, lane.side, len(lane.name), lane.name))
+    return tuple(lanes)
+
+
+def _sides(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
+    """Return each node's side of a network split. The side on which the trace starts comes first.
+
+    The result is empty if a traced message crossed between the sides, because the trace then
+    predates the split.
+    """
+    first = next((row.fact.node for row in diagram.rows), None)
+    groups = sorted(sides(scene.view, scene.now), key=lambda group: first not in group)
+    side_of = {name: side for side, group in enumerate(groups) for name in group}
+    crossed = any(
+        side_of[row.source] != side_of[row.target]
+        for row in diagram.rows
+        if not row.lost and row.source in side_of and row.target in side_of
+    )
+    return {} if crossed else side_of
+
+
+def _lane(scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[NodeId, int]) -> Lane:
+    if name == CLIENT:
+        return Lane(name, "client")
+    side = side_of.get(name, max(side_of.values(), default=0))
+    if name in diagram.senders or name not in scene.view.nodes:
+        return Lane(name, "up", side=side)
+    state = node_state(scene.view, name, scene.now)
+    if state.well:
+        return Lane(name, "up", side=side)
+    down = state.word in ("dead", "removed", "gone", "left")
+    return Lane(name, "down" if down else "doubtful", state.glyph(scene.glyphs), side)
+
+
+def drawn_rows(diagram: SequenceDiagram, lanes: Sequence[Lane]) -> list[int]:
+    """Return the indexes of the sequence diagram's rows that can be drawn. A row can be drawn only
+    if both its sender and its receiver are shown.
+    """
+    names = {lane.name for lane in lanes}
+    return [i for i, row in enumerate(diagram.rows) if row.source in names and row.target in names]
+
+
+class DiagramStyle(NamedTuple):
+    focus: int = 0
+    """The row to keep in view."""
+    selected: int | None = None
+    played: int | None = None
+    """The number of rows that have played. Later rows are dimmed."""
+    detailed: bool = False
+    """Whether to draw the times and the roles, and to make the rows clickable."""
+    ascii: bool = False
+
+
+def paint_diagram(
+    frame: Frame, box: Box, diagram: SequenceDiagram, lanes: Sequence[Lane], style: DiagramStyle
+) -> int:
+    """Draw the diagram in `box`, and return the number of rows that were left out."""
+    margin = TIME_COLUMNS if style.detailed else 0
+    area = Box(box.x + margin, box.y, box.width - margin, box.height)
+    indexes = drawn_rows(diagram, lanes)
+    if area.width < LANE_GAP_MIN or area.height < 2 or not indexes:
+        return len(diagram.rows)
+    with_roles = style.detailed and bool(diagram.roles) and area.height > len(indexes) + 1
+    columns, gap = _columns(area, lanes, wide_edges=style.detailed)
+    header = area.y + (1 if with_roles else 0)
+    if with_roles:
+        _paint_roles(frame, area, diagram, columns, gap)
+    _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lanes, columns, gap, style)  # fmt: skip
+    if style.detailed:
+        frame.right(area.x - 1, header, "ms", "muted")
+    placed = _place_rows(diagram, indexes, area.bottom - header - 1, style.focus)
+    y = header + 1
+    for index, height in placed:
+        row, line = diagram.rows[index], y + height - 1
+        dimmed = style.played is not None and index >= style.played
+        if row.is_arrow and row.source != row.target:
+            _paint_arrow(frame, area, row, columns, line, above=height > 1, dimmed=dimmed, ascii=style.ascii)  # fmt: skip
+        else:
+            _paint_decision(frame, area, row, columns[row.source], line, dimmed=dimmed)
+        if style.detailed:
+            offset = row.fact.at - diagram.rows[0].fact.at
+            _paint_time(frame, box, line, offset, selected=index == style.selected)
+            frame.hit(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
+        if index == style.selected:
+            top = max(y, line - 1) if row.is_arrow else line
+            highlight(frame, Box(box.x, top, box.width, line - top + 1))
+        y += height
+    return len(diagram.rows) - len(placed)
+
+
+def highlight(frame: Frame, box: Box) -> None:
+    """Highlight a box as selected. Cells that already have a background colour keep it."""
+    for inks in frame.inks[max(0, box.y) : box.bottom]:
+        for x in range(max(0, box.x), min(box.right, frame.width)):
+            if not (ink := ink_at(inks[x])).bg:
+                inks[x] = ink_index(ink._replace(bg="selected.bg"))
+
+
+def _columns(
+    area: Box, lanes: Sequence[Lane], *, wide_edges: bool
+) -> tuple[dict[NodeId, int], int]:
+    """Return the column of each lifeline, and the distance between two of them."""
+    spaces = len(lanes) - 1
+    longest = max(len(lane.name or "client") for lane in lanes)
+    edge = max(6 if wide_edges else 0, longest // 2 + 1)
+    edge = max(2, min(edge, area.width // (2 * len(lanes)), (area.width - spaces * LANE_GAP_MIN) // 2))  # fmt: skip
+    gap = min(LANE_GAP_MAX, (area.width - 2 * edge) // spaces if spaces else area.width)
+    left = area.x + (area.width - spaces * gap) // 2
+    return {lane.name: left + place * gap for place, lane in enumerate(lanes)}, gap
+
+
+def _centered(area: Box, column: int, length: int) -> int:
+    """Return the starting column of a label that is centered on `column` and kept inside the area."""
+    return max(area.x, min(column - length // 2, area.right - length))
+
+
+def _paint_roles(
+    frame: Frame, area: Box, diagram: SequenceDiagram, columns: dict[NodeId, int], gap: int
+) -> None:
+    for name, role in diagram.roles.items():
+        short = {"coordinator": "coord.", "entry point": "entry"}.get(role, role)
+        if name not in columns:
+            continue
+        # A label that is pushed in from the edge of the area would touch its neighbour.
+        to_edge = min(columns[name] - area.x, area.right - columns[name])
+        if label := first_fitting((role, short), min(gap - 1, gap // 2 + to_edge - 1)):
+            frame.text(_centered(area, columns[name], len(label)), area.y, label, "muted")
+
+
+def _paint_lifelines(
+    frame: Frame,
+    area: Box,
+    lanes: Sequence[Lane],
+    columns: dict[NodeId, int],
+    gap: int,
+    style: DiagramStyle,
+) -> None:
+    room = max(2, gap - 4)
+    names = short_names([lane.name for lane in lanes if lane.name], room)
+    for lane in lanes:
+        x = columns[lane.name]
+        if lane.state == "client":
+            label = " client " if gap > LANE_GAP_MIN + 1 else "client"
+        else:
+            label = f" {lane.glyph}{names.get(lane.name) or cut_name(lane.name, room)} "
+        left = _centered(area, x, len(label))
+        match lane.state:
+            case "client" | "up":
+                background = "done.bg" if lane.state == "client" else "node.bg"
+                frame.text(left, area.y, label, "title", bg=background, bold=True)
+            case "doubtful" | "down":
+                paint_chip(frame, left, area.y, label[1:-1], "bad" if lane.state == "down" else "warn")  # fmt: skip
+        if lane.name:
+            frame.hit(left, area.y, len(label), 1, lane.name)
+        for y in range(area.y + 1, area.bottom):
+            frame.text(x, y, "╎" if lane.state == "down" else "│", "thread")
+    for before, after in pairwise(lanes):
+        if before.side != after.side and before.name:
+            x = (columns[before.name] + columns[after.name]) // 2
+            for y in range(area.y + 1, area.bottom):
+                frame.text(x, y, "#" if style.ascii else "╏", "bad", bold=True)
+
+
+def _place_rows(
+    diagram: SequenceDiagram, indexes: list[int], room: int, focus: int
+) -> list[tuple[int, int]]:
+    """Return the index and the height of each row that is drawn."""
+    for arrow_height, chip_height in _ROW_HEIGHTS:
+        placed = [(i, arrow_height if diagram.rows[i].is_arrow else chip_height) for i in indexes]
+        if sum(height for _, height in placed) <= room:
+            return placed
+    last = sum(index <= focus for index in indexes)
+    first = max(0, min(last - room, len(indexes) - room))
+    return [(index, 1) for index in indexes[first : first + room]]
+
+
+def _paint_arrow(
+    frame: Frame,
+    area: Box,
+    row: SequenceRow,
+    columns: dict[NodeId, int],
+    y: int,
+    *,
+    above: bool,
+    dimmed: bool,
+    ascii: bool,  # noqa: A002
+) -> None:
+    start, end = columns[row.source], columns[row.target]
+    rightwards, length = end > start, abs(end - start) - 2
+    role = "thread" if dimmed else row.role
+    shaft = ("─" if row.shape == "request" else "." if ascii else "╌") * length
+    left = start + 1 if rightwards else end + 2
+    frame.text(start, y, "├" if rightwards else "┤", role)
+    frame.text(left, y, shaft, role)
+    head = "✕" if row.lost else "▶" if rightwards else "◀"
+    head_role = "bad" if row.lost and not dimmed else role
+    frame.text(end - 1 if rightwards else end + 1, y, head, head_role, bold=row.lost)
+    text_role, bold = "faint" if dimmed else role, row.shape == "request" and not dimmed
+    if above:
+        room = area.right - start - 2 if rightwards else start - area.x - 1
+        label = first_fitting(row.labels, min(room, max(length, 2 * LANE_GAP_MAX // 3) + 8))
+        x = start + 1 if rightwards else start - len(label) - 2
+        frame.text(x, y - 1, f" {label} "[: area.right - x], text_role, bold=bold)
+        return
+    # A single word is readable without padding.
+    label = next((each for each in row.labels if len(each) + 3 * (" " in each) <= length), "")
+    if label and len(label) + 2 <= length:
+        label = f" {label} "
+    frame.text(left + (length - len(label)) // 2, y, label, text_role, bold=bold)
+
+
+def _paint_decision(
+    frame: Frame, area: Box, row: SequenceRow, column: int, y: int, *, dimmed: bool
+) -> None:
+    label = first_fitting(row.labels, area.width - 2)
+    if not label:
+        return
+    x = _centered(area, column, len(label) + 2)
+    if dimmed:
+        frame.text(x, y, f" {label} ", "faint")
+    elif row.shape == "decision":
+        paint_chip(frame, x, y, label, row.role)
+    else:
+        frame.text(x, y, f" {label} ", row.role, bg=_NOTE_BACKGROUNDS.get(row.role, "bar.bg"))
+
+
+def _paint_time(frame: Frame, box: Box, y: int, offset_us: int, *, selected: bool) -> None:
+    text = f"{offset_us / 1000:.{1 if abs(offset_us) < 99_950 else 0}f}"
+    frame.right(box.x + TIME_COLUMNS - 1, y, text, "title" if selected else "muted", bold=selected)
+    if selected:
+        frame.text(box.x, y, "▸", "title", bold=True)

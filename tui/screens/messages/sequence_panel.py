@@ -1,0 +1,143 @@
+"""The Messages panel of the Overview: one traced story in slow motion, and the message rates."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.scene import Scene
+from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
+from tui.screens.messages.sequence_traffic import paint_traffic_panel
+from tui.screens.panels.followed import playing_rows
+from tui.status.stories.sequence import SequenceDiagram, operation_labels, sequence_of
+from tui.status.stories.story import Story, operation_kind, operation_result, title
+from tui.status.text.external_systems import unavailable_reason
+from tui.view.format import counted, latency
+from tui.view.message_rates import MessageFamily, rates
+from tui.view.model import ClusterView, Memo
+
+_FOOTER_MIN_HEIGHT: Final = 12
+"""Panel height in rows from which the rates have their own row, and are not in the border."""
+_RATE_LABELS: Final[dict[MessageFamily, tuple[str, str]]] = {
+    "data": ("data", "accent"),
+    "probe": ("probes", "gossip"),
+    "gossip": ("gossip", "gossip"),
+    "repair": ("repair", "muted"),
+}
+_PANELS: Final = Memo[Frame](8)
+_RATES: Final = Memo[list[StyledText]](4)
+
+
+def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the trace that is being replayed, or each node's traffic if nothing has been traced."""
+    if box.width < 4 or box.height < 2:
+        return
+    story, played = playing_rows(scene)
+    diagram = sequence_of(story, scene.view) if story is not None else None
+    # A sampled cluster traces too few messages for a background exchange to be complete.
+    incomplete = story is not None and story.subject == "exchange" and scene.view.sample is not None
+    if story is None or diagram is None or not diagram.rows or incomplete:
+        paint_traffic_panel(frame, scene, box)
+        return
+    lanes = choose_lanes(scene, diagram, box.width - 4)
+    idle = idle_nodes(scene.view, diagram, lanes)
+    key = (box.width, box.height, lanes, played, idle, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
+    panel = _PANELS.get(
+        diagram, key, lambda: _render(scene, story, diagram, lanes, played, idle, box)
+    )
+    paste_with_hits(frame, panel, box)
+    _paint_rates(frame, scene.view, box)
+
+
+def paste_with_hits(frame: Frame, picture: Frame, box: Box) -> None:
+    """Copy a picture and its click targets to the top left corner of `box`."""
+    frame.paste(picture, box.x, box.y)
+    for hit in picture.hits:
+        frame.hit(box.x + hit.x, box.y + hit.y, hit.width, hit.height, hit.target)
+
+
+def idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> int:
+    """Return the number of nodes that are not in the sequence diagram and took no part in the
+    trace.
+    """
+    involved = {lane.name for lane in lanes} | diagram.senders | {r.target for r in diagram.rows}
+    total = view.sample.nodes if view.sample is not None else len(view.nodes)
+    return max(0, total - sum(1 for name in involved if name))
+
+
+def _render(
+    scene: Scene,
+    story: Story,
+    diagram: SequenceDiagram,
+    lanes: tuple[Lane, ...],
+    played: int,
+    idle: int,
+    box: Box,
+) -> Frame:
+    panel = Frame(box.width, box.height)
+    has_footer = box.height >= _FOOTER_MIN_HEIGHT
+    subtitle, status = _headings(scene, story, box.width)
+    legend = [[(f"{counted(idle, 'other node')} took no part", "muted")]] if idle else []
+    if missing := unavailable_reason(scene.view, "messages"):
+        legend = [[(missing, "muted")]]
+    content = paint_panel(
+        panel,
+        Box(0, 0, box.width, box.height),
+        "Messages",
+        tab="flow",
+        subtitle=subtitle,
+        status=[status],
+        status_role="accent",
+        legend=legend if has_footer or missing else [],
+    )
+    if has_footer:
+        spare = content.height - 2 > len(diagram.rows)
+        content, _ = content.split_bottom(2 if spare else 1)
+    essential = max((i for i, row in enumerate(diagram.rows) if row.role != "muted"), default=0)
+    style = DiagramStyle(min(played - 1, essential), played=played, ascii=scene.glyphs == "ascii")
+    paint_diagram(panel, content, diagram, lanes, style)
+    return panel
+
+
+def _headings(scene: Scene, story: Story, width: int) -> tuple[str, str]:
+    """Return the panel's subtitle and status. The status is shortened to leave room for the slow
+    motion label.
+    """
+    if story.subject == "operation":
+        kind, result = operation_kind(story), operation_result(story)
+        took = f" {latency(result.took_us)}" if result is not None else ""
+        statuses = [label + took for label in operation_labels(kind, story.key)]
+        owner = "your" if story.key == scene.followed_key else "one"
+        subject = f"{owner} {'read' if kind == 'get' else 'write'}"
+    else:
+        statuses, subject = [title(story), title(story).split()[0]], "replay"
+    subtitles = (f"{subject}, slowed down", "slowed down", "slowed") if scene.motion else (subject, "")  # fmt: skip
+    room = width - len("╭ 4 Messages ") - len("  ─╮") - 3
+    subtitle = first_fitting(subtitles, room - len(statuses[-1])) or subtitles[-1]
+    return subtitle, first_fitting(statuses, room - len(subtitle))
+
+
+def _paint_rates(frame: Frame, view: ClusterView, box: Box) -> None:
+    entries = _RATES.get(view.nodes, None, lambda: _rate_entries(view))
+    if not entries or box.height < 4:
+        return
+    if box.height >= _FOOTER_MIN_HEIGHT:
+        x, y, end = box.x + 1, box.bottom - 2, box.right - 1
+    else:
+        x, y, end = box.x + 1, box.bottom - 1, box.right - 2
+    for entry in entries:
+        if x + sum(len(text) for text, _ in entry) > end:
+            break
+        x = frame.runs(x, y, entry)
+
+
+def _rate_entries(view: ClusterView) -> list[StyledText]:
+    per_second = {rate.family: rate.per_second for rate in rates(view)}
+    if not any(per_second.values()):
+        return []
+    heading = " per second " if view.sample is None else " per second, sampled nodes "
+    entries: list[StyledText] = [[(heading, "muted")]]
+    for family, (label, role) in _RATE_LABELS.items():
+        entries.append([(f" {label} ", role), (f"{per_second[family]:,.0f} ", "")])
+    return entries

@@ -1,0 +1,158 @@
+"""The default view of the Messages tab: the story list, the sequence diagram and an explanation."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.scene import Scene, clock
+from tui.screens.messages.sequence_diagram import (
+    TIME_COLUMNS,
+    DiagramStyle,
+    choose_lanes,
+    highlight,
+    paint_diagram,
+)
+from tui.screens.messages.sequence_panel import idle_nodes
+from tui.screens.panels.cluster_picture import paint_ring_panel
+from tui.screens.panels.wrapping import wrap
+from tui.status.stories.sequence import SequenceDiagram, sequence_of
+from tui.status.stories.story import Story, summarize_story, title
+from tui.status.stories.story_list import YOURS, StoryEntry, entry_id, story_entries
+from tui.status.stories.story_playback import in_split
+from tui.status.stories.story_selection import STORY_TARGET, selected_row
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.format import counted
+
+LIST_COLUMNS: Final = 24
+LIST_MIN_WIDTH: Final = 100
+"""Screen width in columns from which the story list is shown."""
+PICTURE_MIN_SIZE: Final = (170, 38)
+"""Columns and rows of the body from which the cluster picture is shown."""
+
+
+def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
+    diagram = sequence_of(story, scene.view)
+    selected = selected_row(diagram, scene.look)
+    box, below = box.split_bottom(4 if box.height >= 20 else 3)
+    entries = story_entries(TraceIndex(scene.view.trace), scene.look.kept, scene.now, story)
+    current = entry_id(story, scene.look.kept)
+    has_list = box.width >= LIST_MIN_WIDTH and scene.takes_keys
+    has_picture = box.width >= PICTURE_MIN_SIZE[0] and box.height >= PICTURE_MIN_SIZE[1]
+    if has_list:
+        left, box = box.split_left(LIST_COLUMNS)
+        _paint_list(frame, scene, left, entries, current)
+    if has_picture:
+        box, right = box.split_left(box.width * 3 // 5)
+        look = replace(scene.look, pictured=story)
+        pictured = replace(scene, look=look, followed_key=story.key or scene.followed_key)
+        paint_ring_panel(frame, pictured, right)
+    ids = [entry.id for entry in entries]
+    position = ""
+    if not has_list and scene.takes_keys and current in ids:
+        position = f"story {ids.index(current) + 1} of {len(ids)}"
+    _paint_sequence(frame, scene, box, story, selected, position)
+    _paint_explanation(frame, scene, below, story, diagram, selected)
+
+
+def _legend(scene: Scene) -> tuple[tuple[str, str], ...]:
+    reply = "...▶" if scene.glyphs == "ascii" else "╌╌╌▶"
+    return ("───▶", "request"), (reply, "reply"), ("───✕", "never arrived")
+
+
+def _paint_list(
+    frame: Frame, scene: Scene, box: Box, entries: list[StoryEntry], current: str
+) -> None:
+    content = paint_panel(frame, box, "Stories", status=["←→"], status_role="accent")
+    groups = dict.fromkeys(entry.group for entry in entries)
+    spacing = 1 if len(entries) + 2 * len(groups) <= content.height else 0
+    y = content.y
+    if scene.writable and YOURS not in groups and content.height >= len(entries) + 12:
+        frame.text(content.x, y + 1, YOURS, "muted")
+        frame.runs(content.x, y + 2, [("w", "accent"), (" writes a key", "muted")])
+        y += 3
+    for group in groups:
+        y += spacing
+        if y < content.bottom:
+            frame.text(
+                content.x, y, first_fitting((group, group.split()[0]), content.width), "muted"
+            )
+        y += 1
+        for entry in (entry for entry in entries if entry.group == group):
+            if y < content.bottom:
+                _paint_entry(frame, content._replace(y=y, height=1), entry, entry.id == current)
+            y += 1
+    legend = _legend(scene)
+    if y + len(legend) < content.bottom:
+        for row, (arrow, meaning) in enumerate(legend, start=content.bottom - len(legend)):
+            frame.text(content.x, row, f"{arrow} {meaning}", "muted")
+
+
+def _paint_entry(frame: Frame, line: Box, entry: StoryEntry, selected: bool) -> None:
+    x = frame.text(line.x, line.y, "◆ " if entry.group == YOURS else "● ", entry.role)
+    room = line.width - 4
+    label = first_fitting(entry.labels[:-1] or entry.labels, room)
+    label = label or entry.labels[0][: room - 1] + "…"
+    frame.text(x, line.y, label, "title" if selected else "", bold=selected)
+    row = Box(line.x - 1, line.y, line.width + 2, 1)
+    frame.hit(*row, f"{STORY_TARGET}{entry.id}")
+    if selected:
+        frame.text(line.right - 1, line.y, "▸", "title", bold=True)
+        highlight(frame, row)
+
+
+def _paint_sequence(
+    frame: Frame, scene: Scene, box: Box, story: Story, selected: int | None, position: str
+) -> None:
+    diagram = sequence_of(story, scene.view)
+    count = len(diagram.rows)
+    status = counted(count, "step") if selected is None else f"step {selected + 1} of {count}"
+    content = box.inset(1, 1)
+    lanes = choose_lanes(scene, diagram, content.width - TIME_COLUMNS - 1)
+    style = DiagramStyle(selected or 0, selected, detailed=True, ascii=scene.glyphs == "ascii")
+    omitted = paint_diagram(frame, content._replace(width=content.width - 1), diagram, lanes, style)
+    notes = [f"started at {clock(scene, story.began)}"]
+    if omitted:
+        notes.append(f"{counted(omitted, 'step')} not in view")
+    if scene.look.only is not None:
+        notes.append(f"only {scene.look.only.written}")
+    if idle := idle_nodes(scene.view, diagram, lanes):
+        notes.append(f"{counted(idle, 'other node')} took no part")
+    legend: list[StyledText] = [[(note, "muted")] for note in notes]
+    statuses = [f"{position}, {status}", status] if position else [status]
+    name = f"{story.about} across the split" if in_split(story, scene.look.kept) else title(story)
+    subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
+    paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)
+
+
+def _paint_explanation(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    story: Story,
+    diagram: SequenceDiagram,
+    selected: int | None,
+) -> None:
+    if selected is None:
+        heading, text = "Summary", summarize_story(story).text
+    else:
+        row = diagram.rows[selected]
+        heading, text = f"Step {selected + 1}: {row.topic}", row.explanation
+    border = "border" if selected is None else "accent"
+    offer = ["↓ explains each step"] if selected is None and scene.takes_keys else []
+    content = paint_panel(frame, box, heading, status=offer, status_role="accent", border=border)
+    for y, line in enumerate(_whole_sentences(text, content), start=content.y):
+        frame.text(content.x, y, line)
+
+
+def _whole_sentences(text: str, box: Box) -> list[str]:
+    """Wrap a text, and leave out its last sentences until it fits."""
+    if box.width < 10 or box.height < 1:
+        return []
+    sentences = text.removesuffix(".").split(". ")
+    while len(sentences) > 1 and len(wrap(". ".join(sentences) + ".", box.width)) > box.height:
+        sentences.pop()
+    return wrap(". ".join(sentences) + ".", box.width, max_lines=box.height, placeholder="…")

@@ -1,0 +1,83 @@
+"""A table of each node's traffic, shown in place of a sequence diagram when nothing was traced."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.membership.members import MemberState
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.scene import Scene
+from tui.status.state.agreement import is_live
+from tui.status.text.external_systems import unavailable_reason
+from tui.view.format import counted, cut_name, latency, short_names, short_number, size
+from tui.view.model import NodeView, Sample
+
+_NAME_COLUMNS_MAX: Final = 18
+
+
+def _rate(node: NodeView, count: Callable[[Sample], int], form: Callable[[float], str]) -> str:
+    samples = node.samples[-4:]
+    total, interval = sum(map(count, samples)), sum(sample.interval_us for sample in samples)
+    return form(total * 1_000_000 / interval) if total and interval else ""
+
+
+def _peers(node: NodeView) -> str:
+    alive = sum(belief.state is MemberState.ALIVE for belief in node.beliefs.values())
+    return f"{alive} of {len(node.beliefs)}" if node.beliefs else ""
+
+
+_COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {
+    "messages/s": lambda node: _rate(node, lambda s: sum(s.sent.values()), short_number),
+    "ops/s": lambda node: _rate(node, lambda s: s.rates.puts + s.rates.gets, short_number),
+    "sent/s": lambda node: _rate(node, lambda s: s.bytes_out, size),
+    "received/s": lambda node: _rate(node, lambda s: s.bytes_in, size),
+    "slowest ping": lambda node: (
+        latency(max(node.round_trips.values())) if node.round_trips else ""
+    ),
+    "peers alive": _peers,
+}
+
+
+def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw one row for each reporting node, with those figures that the source reports."""
+    view = scene.view
+    if missing := unavailable_reason(view, "messages"):
+        reasons = (missing, "messages aren't traced")
+    else:
+        reasons = ("no operation has been traced yet", "nothing traced yet")
+    legend = [[(first_fitting(reasons, box.width - 5), "muted")]]
+    content = paint_panel(frame, box, "Messages", tab="flow", subtitle="traffic by node", legend=legend)  # fmt: skip
+    if content.height < 2 or content.width < 12:
+        return
+    nodes = [node for node in view.nodes.values() if is_live(node, scene.now)]
+    if not nodes:
+        frame.text(content.x, content.y, first_fitting(["No node is reporting."], content.width), "muted")  # fmt: skip
+        return
+    if len(nodes) >= content.height:
+        rest = counted(len(nodes) - content.height + 2, "more node")
+        frame.text(content.x, content.bottom - 1, rest, "muted")
+        nodes = nodes[: content.height - 2]
+    _paint_table(frame, content, nodes)
+
+
+def _paint_table(frame: Frame, box: Box, nodes: list[NodeView]) -> None:
+    if not nodes:
+        return
+    room = min(_NAME_COLUMNS_MAX, box.width // 3)
+    short = short_names([node.name for node in nodes], room)
+    names = [short.get(node.name) or cut_name(node.name, room) for node in nodes]
+    frame.text(box.x, box.y, "node", "muted")
+    for y, (node, name) in enumerate(zip(nodes, names, strict=True), start=box.y + 1):
+        frame.text(box.x, y, name, "title", bold=True)
+        frame.hit(box.x, y, box.width, 1, node.name)
+    x = box.x + max(len("node"), *map(len, names))
+    for heading, figure in _COLUMNS.items():
+        cells = [figure(node) for node in nodes]
+        width = max(len(heading), *map(len, cells)) + 2
+        if any(cells) and x + width <= box.right:
+            x += width
+            frame.right(x, box.y, heading, "muted")
+            for y, cell in enumerate(cells, start=box.y + 1):
+                frame.right(x, y, cell or "–", "" if cell else "faint")

@@ -1,0 +1,236 @@
+"""The contents of each chart on the Metrics tab: curves, scale and labels.
+
+A chart covers the last minute. Until a minute of samples exists, it covers the time since the first
+sample in finer slots, so that the curves always use the full width.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from tui.draw.axis import linear_axis, logarithmic_axis
+from tui.scene import Scene
+from tui.screens.metrics.plot_pane import PlotLine, PlotPane
+from tui.status.details import metrics
+from tui.status.details.metrics import SPAN_US, Curve, PlotName, RequestKind
+from tui.status.text.external_systems import unavailable_reason
+from tui.view.format import latency, short_number, size
+
+NO_REQUESTS: Final = "No client requests to show yet."
+_EARLY_SLOTS: Final = ((15_000_000, 200), (30_000_000, 100))
+"""Slots per minute while the samples cover less than the given number of microseconds."""
+_SLOTS_MAX: Final = 200
+"""Slots per minute. Nodes report four times per second, so finer slots would be empty."""
+
+
+class _Window(NamedTuple):
+    """The time slots of a chart."""
+
+    slots: int
+    """Slots per minute."""
+    shown: int
+    """The number of most recent slots that the chart shows."""
+    end: int
+
+    @property
+    def span_us(self) -> int:
+        return self.shown * (SPAN_US // self.slots)
+
+    def trimmed(self, curves: Sequence[Curve]) -> _Window:
+        """Return the chart's time range without the empty slots before the curves' first value. The
+        range is trimmed only during the first minute.
+        """
+        known = [
+            self.slots - i for c in curves for i, value in enumerate(c.values) if value is not None
+        ]
+        if not known or self.shown == self.slots:
+            return self
+        return self._replace(shown=max(2, *known))
+
+    def lines(self, curves: Sequence[Curve], label: Callable[[float], str]) -> tuple[PlotLine, ...]:
+        return tuple(
+            PlotLine(
+                c.word, c.values[-self.shown :], c.role, "" if c.latest is None else label(c.latest)
+            )
+            for c in curves
+        )
+
+
+def _window(scene: Scene, columns: int, place: int) -> _Window:
+    view = scene.view
+    samples = [node.samples for node in view.nodes.values() if node.samples]
+    first = min((each[0].at for each in samples), default=view.history[0].at if view.history else 0)
+    early = next((slots for us, slots in _EARLY_SLOTS if scene.now - first < us), 0)
+    interval_us = min((each[-1].interval_us for each in samples), default=0)
+    reports = SPAN_US // interval_us if interval_us else _SLOTS_MAX
+    slots = max(2, min(max(columns, early), reports, _SLOTS_MAX))
+    end = metrics.axis_end(scene.now, slots, place)
+    since_first = -((first - end) // (SPAN_US // slots))
+    return _Window(slots, max(2, min(slots, since_first)), end)
+
+
+def _latency_tick(ms: float) -> str:
+    if ms >= 1_000:
+        return f"{ms / 1_000:g} s"
+    return f"{ms * 1_000:g} µs" if ms < 0.1 else f"{ms:g} ms"
+
+
+def _milliseconds(ms: float) -> str:
+    return latency(round(ms * 1_000))
+
+
+def _summary(lines: Sequence[PlotLine]) -> str:
+    return ", ".join(f"{line.word} {line.figure}" for line in lines if line.figure)
+
+
+def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Window) -> PlotPane:
+    window = window.trimmed(curves)
+    lines = window.lines(curves, _milliseconds)
+    rates = (node.samples[-1].rates for node in scene.view.nodes.values() if node.samples)
+    unreported = any(each.puts and not each.put_times for each in rates)
+    return PlotPane(
+        title=title,
+        said="",
+        brief=_summary(lines),
+        shortest=_summary(lines[:1]),
+        lines=lines,
+        axis=logarithmic_axis(value for line in lines for value in line.values),
+        number=_latency_tick,
+        end=window.end,
+        span_us=window.span_us,
+        empty=unavailable_reason(scene.view, "latencies")
+        or ("These nodes don't report latency histograms." if unreported else NO_REQUESTS),
+    )
+
+
+def _latency(scene: Scene, columns: int, place: int) -> PlotPane:
+    window = _window(scene, columns, place)
+    writes = metrics.latencies(scene.view, scene.now, window.slots, "put", place)
+    reads = metrics.latencies(scene.view, scene.now, window.slots, "get", place)[:1]
+    curves = [*writes, *(Curve("reads", curve.values, "owner2") for curve in reads)]
+    return replace(
+        _latency_chart(scene, "Latency", curves, window), said="writes, and p99 of reads"
+    )
+
+
+def write_and_read_latency(scene: Scene, columns: int) -> list[PlotPane]:
+    """Return one chart for writes and one for reads, with a common scale."""
+    kinds: tuple[tuple[RequestKind, str], ...] = (("put", "Write latency"), ("get", "Read latency"))
+    charts: list[PlotPane] = []
+    for place, (kind, title) in enumerate(kinds):
+        window = _window(scene, columns, place)
+        curves = metrics.latencies(scene.view, scene.now, window.slots, kind, place)
+        charts.append(_latency_chart(scene, title, curves, window))
+    axis = logarithmic_axis(
+        value for chart in charts for line in chart.lines for value in line.values
+    )
+    return [replace(chart, axis=axis) for chart in charts]
+
+
+def _linear_chart(
+    title: str,
+    subtitle: str,
+    curves: Sequence[Curve],
+    label: Callable[[float], str],
+    window: _Window,
+) -> PlotPane:
+    window = window.trimmed(curves)
+    lines = window.lines(curves, label)
+    return PlotPane(
+        title=title,
+        said=subtitle,
+        brief=_summary(lines),
+        shortest=_summary(lines[:1]),
+        lines=lines,
+        axis=linear_axis((value for line in lines for value in line.values), 10.0),
+        number=label,
+        end=window.end,
+        span_us=window.span_us,
+        empty="",
+    )
+
+
+def _throughput(scene: Scene, columns: int, place: int) -> PlotPane:
+    view, window = scene.view, _window(scene, columns, place)
+    curves = metrics.throughput(view, scene.now, window.slots, place)
+    source = "at the clients" if view.load is not None else "at the nodes"
+    chart = _linear_chart("Throughput", f"requests/s {source}", curves, short_number, window)
+    failed = chart.lines[-1].figure if chart.lines else ""
+    return replace(
+        chart,
+        shortest=f"{failed} failed" if failed else "",
+        empty=unavailable_reason(view, "operations") or NO_REQUESTS,
+    )
+
+
+def _traffic(scene: Scene, columns: int, place: int) -> PlotPane:
+    view, window = scene.view, _window(scene, columns, place)
+    curves = metrics.traffic(view, scene.now, window.slots, place)
+    unit = metrics.traffic_unit(view)
+    label = size if unit == "bytes" else short_number
+    total = f"{label(sum(curve.latest or 0.0 for curve in curves))}/s" if curves else ""
+    largest = ", ".join(curve.word for curve in curves[:3])
+    return replace(
+        _linear_chart("Traffic", f"{unit}/s between nodes", curves, label, window),
+        brief=f"{total}: {largest}" if curves else "",
+        shortest=total,
+        empty=unavailable_reason(view, "messages") or "No node has reported its traffic yet.",
+    )
+
+
+def _convergence(scene: Scene, columns: int, _place: int) -> PlotPane:
+    changes, history = metrics.changes(scene.view, scene.now), scene.view.history
+    span = metrics.span_of(changes, scene.now)
+    if changes and history:
+        observed = scene.now - min(history[0].at, changes[0].began)
+        span = min(span, (observed // 2_000_000 + 2) * 2_000_000)
+    end = metrics.changes_edge(scene.now, span, columns)
+    rows = metrics.slots(changes, end, span, columns)
+    roles = (("converged", "good"), ("spreading", "warn"))
+    return PlotPane(
+        title="Convergence",
+        said="time per membership change",
+        brief=metrics.changes_text(changes),
+        shortest=metrics.changes_text([replace(change, text="") for change in changes]),
+        lines=tuple(
+            PlotLine(word, tuple(row), role) for (word, role), row in zip(roles, rows, strict=True)
+        ),
+        axis=linear_axis((value for row in rows for value in row), 0.2),
+        number=lambda value: f"{value:g} s",
+        end=end,
+        span_us=span,
+        empty="No membership change in the last 15 minutes.",
+        kind="stem",
+    )
+
+
+CHARTS: Final[dict[PlotName, Callable[[Scene, int, int], PlotPane]]] = {
+    "latency": _latency,
+    "answers": _throughput,
+    "traffic": _traffic,
+    "agreement": _convergence,
+}
+"""The selectable charts. Each function takes the scene, a width in columns and a grid position."""
+
+
+def secondary_charts(scene: Scene, columns: int, place: int = 0) -> Iterator[PlotPane]:
+    """Yield a chart for each other metric that the source reports."""
+    view, window = scene.view, _window(scene, columns, place)
+
+    def microseconds(us: float) -> str:
+        return latency(round(us))
+
+    for title, subtitle, gauge, label in (
+        ("Memory", "resident, all nodes", metrics.MEMORY, size),
+        ("Network", "bytes/s sent, all nodes", metrics.NETWORK, size),
+        ("Disk", "bytes/s written, all nodes", metrics.DISK, size),
+        ("Event loop lag", "slowest node", metrics.LAG, microseconds),
+        ("Hints", "waiting for handoff", metrics.HINTS, "{:,.0f}".format),
+    ):
+        if curves := metrics.gauge_curves(view, scene.now, window.slots, gauge, place):
+            yield _linear_chart(title, subtitle, curves, label, window)
+    if curves := metrics.node_counts(view, scene.now, window.slots, place):
+        yield _linear_chart("Nodes", "", curves, "{:,g}".format, window)

@@ -1,0 +1,382 @@
+"""One chart in a titled panel.
+
+    ╭ Latency ───────────────────────────── p99 8.2 ms ─╮
+    │ 100 ms│          │                                │
+    │       │     ⡠⠤⣀  │                     p99 8.2 ms │
+    │   1 ms│⠤⠤⠤⠒⠉  ⠉⠒⠒⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤⠤ p50 2.1 ms │
+    │       ───────────✕──◐─────────────────            │
+    │        14:21:07               14:22:07            │
+    ╰───────────────────────────────────────────────────╯
+
+Each curve is labelled at its end, so the chart is readable without colour. A fault or its repair is
+a vertical line through the chart. Other timeline marks appear only on the time axis.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import lru_cache
+from importlib import import_module
+from math import ceil
+from typing import Final, Literal, NamedTuple, Protocol, cast
+
+from msgspec import Struct
+
+from tui.draw.axis import ValueAxis
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.glyphs import SETS, Glyphs, GlyphSet
+from tui.scene import Scene, clock
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.wrapping import wrap
+from tui.view.model import TimelineMark
+
+# --- curves ---------------------------------------------------------------------------------------
+
+# plotext 6 has one figure per process, so a chart is rendered in a single step, and only on the
+# event loop. It draws without axes or colours. Each curve gets a colour number, which is parsed
+# from the output and mapped to a theme role. Results are cached by value, so an unchanged chart
+# costs nothing.
+
+Values = tuple[float | None, ...]
+"""One value per column, oldest first. None marks a column without data."""
+PlotKind = Literal["line", "stem"]
+CACHED_MAX: Final = 32
+"""Maximum number of cached charts, at about 10 kB each."""
+_MARKERS: Final[dict[GlyphSet, tuple[str, ...]]] = {
+    "braille": ("braille",) * 8,
+    "block": ("hd",) * 8,
+    "ascii": ("*", "+", "o", "x", "#", "@", "%", "&"),
+}
+"""The marker of each curve. In ASCII, every curve has a different character."""
+_WORD: Final = re.compile(r"[^ ]+")
+_PIECE: Final = re.compile(r"\x1b\[(?:0|38;5;(\d+))m|([^\x1b\n]+)|\n")
+
+
+class CurveText(NamedTuple):
+    """A run of adjacent characters that belong to one curve."""
+
+    row: int
+    column: int
+    text: str
+    curve: int
+
+
+class _Signal(Protocol):
+    def lines(self, active: bool = True) -> _Signal: ...
+    def fillx(self, active: bool = True) -> _Signal: ...
+
+
+class _Ruler(Protocol):
+    def ticks(self, positions: list[float]) -> _Ruler: ...
+    def lim(self, lower: float, upper: float) -> _Ruler: ...
+
+
+class _Figure(Protocol):
+    def clear(self) -> object: ...
+    def theme(self, name: str) -> object: ...
+    def plot_size(self, width: int, height: int) -> object: ...
+    def axes(self, active: bool) -> object: ...
+    def ruler(self, axis: int, side: int) -> _Ruler: ...
+    def signal(self, xs: list[float], ys: list[float], *, marker: object) -> _Signal: ...
+    def draw(self, signal: _Signal) -> object: ...
+    def build(self) -> object: ...
+
+
+class _Terminal(Protocol):
+    def limit(self, width: bool, height: bool) -> object: ...
+
+
+class _Plotext(Protocol):
+    """The part of plotext that this module uses. The library has no type annotations."""
+
+    figure: _Figure
+    terminal: _Terminal
+
+    def pixel(self, foreground: int) -> object: ...
+    def marker(self, symbol: str, pixel: object) -> object: ...
+
+
+def marker_of(curve: int, glyphs: GlyphSet) -> str:
+    """Return the ASCII marker of a curve, or an empty string for other glyph sets."""
+    marks = _MARKERS[glyphs]
+    return marks[curve % len(marks)] if glyphs == "ascii" else ""
+
+
+def row_of(share: float, rows: int) -> int:
+    """Return the row in which plotext draws a value, counted from the top. `share` is the value as
+    a fraction (0 to 1) of the chart's height.
+    """
+    return rows - 1 - ceil(share * (rows - 1) - 0.5)
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def curve_texts(
+    width: int,
+    height: int,
+    top: float,
+    curves: tuple[Values, ...],
+    kind: PlotKind,
+    glyphs: GlyphSet,
+) -> tuple[CurveText, ...]:
+    """Render curves with values from 0 to `top` in an area of `width` by `height` cells.
+
+    Later curves are drawn over earlier ones, and values outside the range are clamped.
+    """
+    if width < 2 or height < 2 or top <= 0:
+        return ()
+    library = cast("_Plotext", import_module("plotext"))
+    figure = library.figure
+    figure.clear()
+    figure.theme("colorless")
+    # Otherwise, plotext limits the chart to the terminal size that it detects.
+    library.terminal.limit(False, False)
+    figure.plot_size(width, height)
+    figure.axes(False)
+    figure.ruler(0, 0).ticks([]).lim(0, max(map(len, curves), default=2) - 1 or 1)
+    figure.ruler(1, 0).ticks([]).lim(0, top)
+    for number, values in enumerate(curves):
+        symbol = _MARKERS[glyphs][number % 8]
+        marker = library.marker(symbol, library.pixel(number + 1))
+        for run in _runs(values):
+            points = _drop_level_points(run) if kind == "line" else run
+            xs = [float(column) for column, _ in points]
+            ys = [min(max(value, 0.0), top) for _, value in points]
+            signal = figure.signal(xs, ys, marker=marker)
+            figure.draw(signal.lines() if kind == "line" else signal.fillx())
+    text = str(figure.build())
+    return _parse_output(text, width, height)
+
+
+Run = list[tuple[int, float]]
+"""Consecutive (column, value) points without a gap."""
+
+
+def _runs(values: Values) -> list[Run]:
+    """Split a curve where samples are missing."""
+    runs: list[Run] = []
+    fresh = True
+    for column, value in enumerate(values):
+        if value is None:
+            fresh = True
+            continue
+        if fresh:
+            runs.append([])
+            fresh = False
+        runs[-1].append((column, value))
+    return runs
+
+
+def _drop_level_points(run: Run) -> Run:
+    """Remove the interior points of horizontal line segments, because each point takes 30 µs to
+    draw.
+    """
+    inner = zip(run, run[1:], run[2:], strict=False)
+    kept = [here for before, here, after in inner if not before[1] == here[1] == after[1]]
+    return [run[0], *kept, *run[1:][-1:]]
+
+
+def _parse_output(text: str, width: int, height: int) -> tuple[CurveText, ...]:
+    """Parse plotext's output into runs of characters, clipped to the requested size."""
+    runs: list[CurveText] = []
+    x = y = 0
+    curve = -1
+    for piece in _PIECE.finditer(text):
+        colour, chars = piece.groups()
+        if chars is not None:
+            if curve >= 0 and y < height:
+                words = _WORD.finditer(chars[: max(0, width - x)])
+                runs += [CurveText(y, x + word.start(), word.group(), curve) for word in words]
+            x += len(chars)
+        elif piece.group() == "\n":
+            x, y = 0, y + 1
+        else:
+            curve = int(colour) - 1 if colour is not None else -1
+    return tuple(runs)
+
+
+# --- panes ----------------------------------------------------------------------------------------
+
+SCALE: Final = 1_000.0
+"""The height of the canvas in plotext's units. It is large because plotext rounds its limits."""
+LEFT: Final = 7
+RIGHT: Final = 15
+RIGHT_SMALL: Final = 8
+LEAST: Final = (24, 4)
+
+
+class PlotLine(Struct, frozen=True):
+    """A curve and its label."""
+
+    word: str
+    values: tuple[float | None, ...]
+    role: str
+    figure: str = ""
+    """The formatted last value, or an empty string if there is none."""
+
+
+class PlotPane(Struct, frozen=True):
+    title: str
+    said: str
+    """The subtitle."""
+    brief: str
+    """The current values, for the panel's status and the list of metrics."""
+    lines: tuple[PlotLine, ...]
+    axis: ValueAxis
+    number: Callable[[float], str]
+    """Formats a tick of the vertical axis."""
+    end: int
+    """The time at the right edge. It is in the future while the last slot is incomplete."""
+    span_us: int
+    empty: str
+    """The reason to show if there are no values."""
+    kind: PlotKind = "line"
+    shortest: str = ""
+    """A shorter form of `brief` for narrow terminals. Empty if there is none."""
+    note: str = ""
+    """Text for the bottom border."""
+
+    @property
+    def has_values(self) -> bool:
+        return any(value is not None for line in self.lines for value in line.values)
+
+
+def columns(width: int) -> int:
+    """Return the number of columns for the curves in a panel of this width."""
+    return max(2, width - 4 - LEFT - (RIGHT if width >= 54 else RIGHT_SMALL))
+
+
+def _curve_rows(box: Box) -> int:
+    """Return the number of rows left for the curves after the border, the time axis and its labels."""
+    return box.height - 4
+
+
+def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
+    """Draw a chart. A box that is too small for the curves shows only the panel."""
+    inner = paint_panel(
+        frame,
+        box,
+        pane.title,
+        subtitle=pane.said,
+        status=(pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest),
+        legend=[[(pane.note, "muted")]] if pane.note else (),
+    )
+    if inner.width < LEAST[0] or inner.height < LEAST[1]:
+        return
+    if not pane.has_values:
+        for row, line in enumerate(wrap(pane.empty, inner.width)[: inner.height]):
+            frame.text(inner.x, inner.y + row, line, "muted")
+        return
+    across, rows = columns(box.width), _curve_rows(box)
+    x, y = inner.x + LEFT, inner.y
+    _paint_axes(frame, scene, pane, (x, y), (across, rows))
+    for row, column, text, curve in drawn(pane, scene.glyphs, box):
+        frame.text(x + column, y + row, text, pane.lines[curve].role)
+    _paint_end_labels(frame, scene, pane, (x + across + 1, y), rows, inner.right + 1)
+
+
+def drawn(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveText, ...]:
+    """Render the curves of a chart. This is the expensive step, and its result is cached."""
+    if not pane.has_values:
+        return ()
+    heights = tuple(
+        tuple(None if v is None else round(pane.axis.height(v) * SCALE, 1) for v in line.values)
+        for line in pane.lines
+    )
+    return curve_texts(columns(box.width), _curve_rows(box), SCALE, heights, pane.kind, glyphs)
+
+
+def _paint_axes(
+    frame: Frame, scene: Scene, pane: PlotPane, place: tuple[int, int], size: tuple[int, int]
+) -> None:
+    """Draw the axes, their ticks and the timeline marks."""
+    glyphs = SETS[scene.glyphs]
+    (x, y), (across, rows) = place, size
+    for row in range(rows):
+        frame.text(x - 1, y + row, glyphs.upright, "border")
+    taken: set[int] = set()
+    for tick in reversed(pane.axis.ticks):
+        row = row_of(pane.axis.height(tick), rows)
+        if row not in taken:
+            taken.add(row)
+            frame.right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
+    frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
+    _times(frame, scene, pane, (x, y + rows + 1), across)
+    latest: dict[int, list[TimelineMark]] = {}
+    for mark in scene.view.marks:
+        back = pane.end - mark.at
+        if 0 <= back < pane.span_us and mark.at <= scene.now:
+            latest.setdefault(across - 1 - back * across // pane.span_us, []).append(mark)
+    for column, marks in latest.items():
+        _paint_marks(frame, glyphs, marks, (x + column, y), rows)
+
+
+def _paint_marks(
+    frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], place: tuple[int, int], rows: int
+) -> None:
+    """Draw the event markers for one column of a chart. The last event gets a symbol on the time
+    axis. The last fault or repair gets a vertical line.
+    """
+    x, y = place
+    upright = [mark for mark in marks if mark.kind in ("fault", "heal")]
+    if upright:
+        role = "dead" if upright[-1].kind == "fault" else "good"
+        for row in range(rows):
+            frame.text(x, y + row, glyphs.upright, role)
+    glyph, role = {
+        "fault": (glyphs.dead, "dead"),
+        "heal": (glyphs.joining, "good"),
+        "suspect": (glyphs.suspect, "suspect"),
+        "dead": (glyphs.dead, "dead"),
+        "back": (glyphs.alive, "alive"),
+    }[marks[-1].kind]
+    frame.text(x, y + rows, glyph, role, bold=True)
+
+
+def _times(frame: Frame, scene: Scene, pane: PlotPane, place: tuple[int, int], across: int) -> None:
+    x, y = place
+    first = clock(scene, pane.end - pane.span_us, 0)
+    last = clock(scene, min(pane.end, scene.now), 0)
+    frame.text(x, y, first, "faint")
+    if across >= 2 * len(first) + 2:
+        frame.right(x + across, y, last, "faint")
+    middle = clock(scene, pane.end - pane.span_us // 2, 0)
+    if across >= 3 * len(first) + 6:
+        frame.text(x + across // 2 - len(middle) // 2, y, middle, "faint")
+
+
+def _paint_end_labels(
+    frame: Frame, scene: Scene, pane: PlotPane, place: tuple[int, int], rows: int, right: int
+) -> None:
+    """Label the end of each curve with its name and last value, moving labels apart where they
+    collide.
+    """
+    x, y = place
+    wanted: list[tuple[int, int]] = []
+    for number, line in enumerate(pane.lines):
+        known = [value for value in line.values if value is not None]
+        if known:
+            wanted.append((row_of(pane.axis.height(known[-1]), rows), number))
+    for row, number in _spread_rows(sorted(wanted), rows):
+        line = pane.lines[number]
+        letter = marker_of(number, scene.glyphs)
+        text = f"{letter} {line.word}" if letter else line.word
+        end = frame.text(x, y + row, fit(text, right - x), line.role, bold=True)
+        room = right - end - 1
+        if room >= len(line.figure):
+            frame.text(end + 1, y + row, line.figure, "")
+
+
+def _spread_rows(wanted: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:
+    """Assign distinct rows to labels from the top down, dropping those for which no row remains."""
+    placed: list[tuple[int, int]] = []
+    free = 0
+    for index, (row, number) in enumerate(wanted):
+        left = len(wanted) - index
+        row = max(free, min(row, rows - left))
+        if row >= rows:
+            break
+        placed.append((row, number))
+        free = row + 1
+    return placed

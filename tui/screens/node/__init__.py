@@ -1,0 +1,1 @@
+"""The screen of one node, and the screen of its Erlang applications."""

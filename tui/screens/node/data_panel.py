@@ -1,0 +1,195 @@
+"""The labelled values of the node screen: replicas, hints, transfers and failure detector settings."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from cluster.config import MembershipConfig
+from cluster.facts import SuspicionEvidence
+from cluster.membership.members import MemberState
+from cluster.membership.suspicion import suspicion_timeout_us
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.forecast import profile_of
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.detail_labels import display_label
+from tui.status.details.node_detail import (
+    format_ranges,
+    hints_stored_for,
+    owned_partitions,
+    rooms_of,
+)
+from tui.status.state.agreement import agreement
+from tui.status.text.external_systems import reports
+from tui.view.format import age, counted, duration, listed
+from tui.view.model import NodeView
+from tui.view.text_width import text_width
+
+_LABEL_WIDTH: Final = 15
+"""Columns for the longest label of the Data panel and the gap after it."""
+_ORDINALS: Final = {1: "1st", 2: "2nd", 3: "3rd"}
+
+
+class Field(NamedTuple):
+    label: str
+    value: str
+    role: str = ""
+
+
+def paint_fields_panel(frame: Frame, box: Box, title: str, fields: Sequence[Field]) -> None:
+    hidden = len(fields) - max(0, box.height - 2)
+    inner = paint_panel(frame, box, title, legend=[[(f"… {hidden} more", "muted")]] * (hidden > 0))
+    paint_fields(frame, inner, fields)
+
+
+def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
+    """Draw one field per row. The values are aligned, except those that would not fit."""
+    column = max((text_width(field.label) + 2 for field in fields if field.label), default=0)
+    for y, field in enumerate(fields[: box.height], box.y):
+        frame.text(box.x, y, fit(field.label, box.width), "muted")
+        offset = (
+            max(min(column, box.width - text_width(field.value)), text_width(field.label) + 1)
+            if column
+            else 0
+        )
+        if offset < box.width:
+            frame.text(box.x + offset, y, fit(field.value, box.width - offset), field.role)
+
+
+def engine_fields(node: NodeView) -> list[Field]:
+    """Return the tags and figures that only an external system reports."""
+    tags = [Field(f"tag {key}", value) for key, value in node.tags.items()]
+    return [*tags, *(Field(display_label(label), value) for label, value in node.extras)]
+
+
+def wrapped(fields: list[Field], width: int) -> list[Field]:
+    """Wrap values that are too long onto additional rows."""
+    room = max(8, width - 2 - max((text_width(field.label) for field in fields), default=0))
+    return [
+        Field("" if row else field.label, line, field.role)
+        for field in fields
+        for row, line in enumerate(wrap(field.value, room) or [""])
+    ]
+
+
+def data_summary(scene: Scene, node: NodeView) -> list[Field]:
+    """Return a short summary of the data that a node stores. The summary is shown when the screen
+    has no room for the Data panel.
+    """
+    rooms, _ = rooms_of(scene.view, node.name)
+    fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
+    return [*fields, Field("rooms", f"{rooms:,}")] if rooms else fields
+
+
+def data_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
+    """Return the rows of the Data panel, with lists of partitions wrapped to `width`."""
+    fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
+    if node.telling is None:
+        fields.append(_anti_entropy(scene, node))
+    count, rooms = rooms_of(scene.view, node.name)
+    room = max(8, width - _LABEL_WIDTH)
+    if count:
+        names = " ".join(rooms) + " …" * (count > len(rooms))
+        first = wrap(names, max(8, room - 2), break_on_hyphens=False)[0]
+        fields.append(Field(counted(count, "room"), names if len(names) <= room else f"{first} …"))
+    for rank, partitions in enumerate(owned_partitions(scene.view, node.name, scene.now), 1):
+        lines = wrap(format_ranges(partitions), room, max_lines=3, placeholder=" …")
+        label = f"{_ORDINALS.get(rank, f'{rank}th')} replica of"
+        fields += [Field("" if row else label, line) for row, line in enumerate(lines)]
+    return fields
+
+
+def _replica_count(scene: Scene, node: NodeView) -> list[Field]:
+    if node.ring is None:
+        return [Field("replicas", "not reported", "faint")] * reports(scene.view, "ring")
+    owned = sum(map(len, owned_partitions(scene.view, node.name, scene.now)))
+    keys = f", {counted(node.keys, 'key')}" if owned else ""
+    return [Field("replicas", f"{owned} of {node.ring.partitions * node.ring.replicas}{keys}")]
+
+
+def _hints(scene: Scene, node: NodeView) -> list[Field]:
+    fields: list[Field] = []
+    if node.hints:
+        stored = ", ".join(f"{hint.count:,} for {hint.target}" for hint in node.hints)
+        if len(node.hints) > 3:
+            stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
+        age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
+        fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
+    elif node.telling is None:
+        fields.append(Field("hints stored", "none", "faint"))
+    waiting = hints_stored_for(scene.view, node.name, agreement(scene.view, scene.now))
+    if waiting:
+        holders = ", ".join(f"{count:,} on {name}" for name, count in waiting.items())
+        total = f"{sum(waiting.values()):,} on {listed(list(waiting), 4)}"
+        fields.append(Field("hints waiting", holders if len(waiting) <= 3 else total, "warn"))
+    return fields
+
+
+def _activities(node: NodeView) -> list[Field]:
+    fields: list[Field] = []
+    if node.filling:
+        waiting = f", waiting for {node.waiting_on}" if node.waiting_on else ""
+        fields.append(Field("receiving", counted(node.filling, "partition") + waiting, "joining"))
+    for row in list(node.transfers.values())[:2]:
+        source = f" from {row.source}" if row.source else ""
+        progress = f"{row.keys:,} keys, {row.size / 1e6:.1f} MB{source}"
+        state = f"waiting for {row.waiting_on}" if row.waiting_on else progress
+        fields.append(Field(f"partition {row.partition}", state, "joining"))
+    if node.drain is not None:
+        remaining = f"{counted(node.drain.partitions, 'partition')} to transfer"
+        fields.append(Field("draining", node.drain.waiting_on or remaining, "warn"))
+    if node.faults:
+        fields.append(Field("link faults", ", ".join(node.faults), "bad"))
+    return fields
+
+
+def _anti_entropy(scene: Scene, node: NodeView) -> Field:
+    """Describe the node's latest anti-entropy exchanges with reachable peers. Results for
+    unreachable peers are outdated and ignored.
+    """
+    alive = {name for name, belief in node.beliefs.items() if belief.state is MemberState.ALIVE}
+    compared = [tree for tree in node.trees if tree.at and tree.peer in alive]
+    if not compared:
+        return Field("anti-entropy", "no current result", "faint")
+    ago = f"{age(scene.now - max(tree.at for tree in compared))} ago"
+    differing = [tree for tree in compared if not tree.clean]
+    if not differing:
+        return Field("anti-entropy", f"in sync with {listed([t.peer for t in compared], 4)}, {ago}")
+    worst = max(differing, key=lambda tree: (tree.differing + tree.unready, tree.peer))
+    count = f"{worst.differing + worst.unready} of {worst.shared}"
+    return Field("anti-entropy", f"{count} differ from {worst.peer}, {ago}", "warn")
+
+
+def detector_fields(scene: Scene) -> list[Field]:
+    """Return the settings that determine how fast a failure is detected, if the profile is known."""
+    config = profile_of(scene)
+    if config is None:
+        return []
+    membership, nodes = config.membership, len(scene.view.nodes)
+    silent, refused = (_suspicion_range(membership, kind, nodes) for kind in ("silent", "refused"))
+    return [
+        Field("profile", config.profile),
+        Field("probe interval", duration(membership.probe_period_us)),
+        Field("probe timeout", f"{duration(membership.probe_timeout_us)}, then indirect probes"),
+        Field("suspicion timeout", f"{silent}; refused {refused}"),
+        Field("removal from ring", f"after {duration(membership.evict_after_us)} dead"),
+        Field(
+            "gossip",
+            f"{membership.gossip_fanout} peers every {duration(membership.gossip_period_us)}",
+        ),
+    ]
+
+
+def _suspicion_range(config: MembershipConfig, evidence: SuspicionEvidence, nodes: int) -> str:
+    """Format the shortest and the longest possible suspicion timeout. The shortest applies if all
+    other nodes confirm the suspicion, and the longest if no node does.
+    """
+    others = max(0, nodes - 2)
+    shortest, longest = (
+        duration(suspicion_timeout_us(config, evidence, confirmed, others, nodes), minutes=False)
+        for confirmed in (others, 0)
+    )
+    return longest if shortest == longest else f"{shortest.removesuffix(' s')}–{longest}"

@@ -1,0 +1,124 @@
+"""The node screen's Metrics panel: one chart per metric, each with its own scale."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from cluster.snapshot import ReportedFigure
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.draw.sparkline import paint_spark, spark
+from tui.draw.stretch import history_slots, stretched
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.node.data_panel import Field, paint_fields
+from tui.status.details import node_detail
+from tui.status.state.agreement import is_live
+from tui.status.text.external_systems import engine_info, reports
+from tui.view.format import short_number
+from tui.view.model import NodeView, Sample
+from tui.view.series import Series, common_scale, node_series
+
+_LABEL_WIDTH: Final = 13
+_VALUE_WIDTH: Final = 7
+_MACHINE_FIGURES: Final = ("disk", "lag", "memory")
+
+
+class Metric(NamedTuple):
+    label: str
+    value: Callable[[Sample], float]
+    figure: ReportedFigure
+    is_gauge: bool = False
+    """A gauge shows its maximum in each column and its latest value. A rate shows means."""
+
+
+_METRICS: Final = (
+    Metric("writes/s", node_detail.puts, "operations"),
+    Metric("reads/s", node_detail.gets, "operations"),
+    Metric("p50 ms", node_detail.median_ms, "latencies"),
+    Metric("p99 ms", node_detail.slowest_ms, "latencies"),
+    Metric("hints", node_detail.hints, "hints", is_gauge=True),
+    Metric("messages/s", node_detail.messages, "messages"),
+    Metric("network kB/s", node_detail.network_kb, "network"),
+    Metric("disk kB/s", node_detail.disk_kb, "disk"),
+    Metric("loop lag ms", node_detail.lag_ms, "lag", is_gauge=True),
+    Metric("memory MB", node_detail.memory_mb, "memory", is_gauge=True),
+)
+_EXTERNAL_METRICS: Final = (Metric("operations/s", node_detail.gets, "operations"), *_METRICS[2:])
+"""External systems report reads and writes as one figure."""
+
+
+def metrics_of(scene: Scene, node: NodeView) -> list[Metric]:
+    """Return the metrics that a node reports. A simulated node uses no memory, and has no machine metrics."""
+    known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
+    metrics = [metric for metric in known if reports(scene.view, metric.figure)]
+    if node.telling is None and node.samples and not any(map(node_detail.memory_mb, node.samples)):
+        return [
+            m
+            for m in metrics
+            if m.figure not in _MACHINE_FIGURES or any(map(m.value, node.samples))
+        ]
+    return metrics
+
+
+def paint_metrics_panel(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    node: NodeView,
+    *,
+    chart_rows: int = 1,
+    details: Sequence[Field] = (),
+) -> None:
+    """Draw the charts, followed by `details`. The charts span the node's history, up to one minute."""
+    columns = box.width - 4 - _LABEL_WIDTH - _VALUE_WIDTH
+    samples = node.samples
+    first_at, interval_us = (samples[0].at, samples[-1].interval_us) if samples else (scene.now, 0)
+    slots = history_slots(first_at, scene.now, columns, interval_us)
+    span = (
+        [f"last {max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))} s"]
+        if samples
+        else ["no samples"]
+    )
+    inner = paint_panel(frame, box, "Metrics", tab="plots", status=span)
+    if columns < 1:
+        return
+    metrics = metrics_of(scene, node)[: inner.height // chart_rows]
+    for index, metric in enumerate(metrics):
+        chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
+        series = node_series(
+            node, scene.now, slots.number, metric.value, slots.span_us, worst=metric.is_gauge
+        )
+        role = "warn" if metric.figure == "hints" and any(series) else "band"
+        _paint_chart(frame, scene, chart, stretched(series, columns), role)
+        y, latest = chart.bottom - 1, _latest(scene, node, metric)
+        frame.text(inner.x, y, metric.label, "muted")
+        text = short_number(latest) if latest >= 0 else "–"
+        frame.right(inner.right, y, text, "" if latest >= 0.05 else "faint")
+    paint_fields(frame, inner.split_top(len(metrics) * chart_rows)[1], details)
+
+
+def _latest(scene: Scene, node: NodeView, metric: Metric) -> float:
+    """Return the current value, or -1 if the node isn't reporting."""
+    if not node.samples or not is_live(node, scene.now):
+        return -1.0
+    if metric.is_gauge:
+        return metric.value(node.samples[-1])
+    return node_detail.trend(node, scene.now, metric.value).now
+
+
+def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: str) -> None:
+    top = common_scale([series], 1.0)
+    if box.height == 1:
+        paint_spark(frame, (box.x, box.y), spark(series, top, scene.glyphs), role, scene.glyphs)
+        return
+    blocks = " " + SETS[scene.glyphs].spark
+    steps = 8 * box.height - 5  # Half of the top row stays empty, to separate the charts.
+    heights = [0 if value is None else 1 + round(value / top * steps) for value in series]
+    for row in range(box.height):
+        line = "".join(blocks[max(0, min(8, height - 8 * row))] for height in heights)
+        if row:
+            frame.text(box.x, box.bottom - 1 - row, line, role)
+        else:
+            paint_spark(frame, (box.x, box.bottom - 1), line, role, scene.glyphs)

@@ -1,0 +1,113 @@
+"""The node screen's Peers panel: how the node sees each peer, and how each peer sees the node.
+
+The round trip is that of the last probe that the peer answered directly. Nodes of older releases don't
+report it, so the panel shows the one-way time of traced messages instead, marked with an arrow.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.membership.members import MemberState
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.matrix_tiles import node_labels
+from tui.screens.panels.members_table import LATE_US
+from tui.screens.panels.parts import state_glyph
+from tui.status.details.node_detail import LinkTraffic, link_traffic
+from tui.status.state.agreement import is_live
+from tui.status.text.external_systems import reports
+from tui.view.format import age, counted
+from tui.view.model import NodeView
+
+_WIDE: Final = 52
+
+
+def estimated(node: NodeView) -> bool:
+    """Return whether a node's round trips are computed from network coordinates instead of measured."""
+    return node.telling is not None and "round trips" in node.telling.estimates
+
+
+def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
+    live = is_live(node, scene.now)
+    inner = paint_panel(frame, box, "Peers", tab="matrix", status=["last report"] * (not live))
+    if inner.height < 1 or inner.width < 29:
+        return
+    peers = [peer for peer in scene.view.nodes.values() if peer.name != node.name]
+    if not peers:
+        frame.text(inner.x, inner.y, "This node has no peers.", "faint")
+        return
+    wide = inner.width >= _WIDE
+    has_heard = reports(scene.view, "heard") and not estimated(node)
+    has_trips = (estimated(node) or reports(scene.view, "round trips") or has_heard) and (
+        wide or not has_heard
+    )
+    name_width = min(20, inner.width - 45) if wide else 4 if has_trips else 6
+    state_x = inner.x + name_width + 1
+    back_x = inner.right - (11 if wide else 7)
+    trip_right = back_x - (2 if wide else 1)
+    heard_right = trip_right - 12 if wide else trip_right
+    frame.text(inner.x, inner.y, "peer", "muted")
+    frame.text(state_x, inner.y, "state", "muted")
+    frame.text(back_x, inner.y, "sees it as" if wide else "sees it", "muted")
+    if has_heard:
+        frame.right(heard_right, inner.y, "heard", "muted")
+    if has_trips:
+        heading = "estimated round trip" if estimated(node) else "round trip"
+        frame.right(trip_right, inner.y, heading if wide else "RTT", "muted")
+    if len(peers) >= inner.height:
+        peers.sort(key=lambda peer: _is_alive(node, peer))
+    shown = peers if len(peers) < inner.height else peers[: max(0, inner.height - 2)]
+    labels = node_labels(scene, name_width)
+    traffic = link_traffic(scene.view, node.name, scene.now) if wide else {}
+    for y, peer in enumerate(shown, inner.y + 1):
+        frame.text(inner.x, y, labels[peer.name], "title", bold=True)
+        text, role = _belief(scene, node, peer)
+        frame.text(state_x, y, text, role if live else "faint")
+        if has_heard:
+            at = node.heard.get(peer.name, 0)
+            late = bool(at) and scene.now - at > LATE_US
+            frame.right(heard_right, y, age(scene.now - at) if at else "–", "warn" if late else "")
+        if has_trips:
+            frame.right(
+                trip_right, y, *_round_trip(scene, node, peer, traffic.get(peer.name), wide=wide)
+            )
+        text, role = _belief(scene, peer, node)
+        if not is_live(peer, scene.now):
+            text, role = f"{SETS[scene.glyphs].silent} no report", "faint"
+        frame.text(back_x, y, text if wide else text[0], role)
+        frame.hit(inner.x, y, inner.width, 1, peer.name)
+    if len(shown) < len(peers) and inner.height >= 2:
+        more = f"… {counted(len(peers) - len(shown), 'more peer')}"
+        frame.text(inner.x, inner.bottom - 1, fit(more, inner.width), "muted")
+
+
+def _is_alive(observer: NodeView, peer: NodeView) -> bool:
+    belief = observer.beliefs.get(peer.name)
+    return belief is not None and belief.state is MemberState.ALIVE
+
+
+def _belief(scene: Scene, observer: NodeView, peer: NodeView) -> tuple[str, str]:
+    glyphs, belief = SETS[scene.glyphs], observer.beliefs.get(peer.name)
+    if belief is None:
+        return f"{glyphs.joining} unknown", "joining"
+    symbol, role = state_glyph(glyphs, belief.state)
+    return f"{symbol} {belief.state.name.lower()}", role
+
+
+def _round_trip(
+    scene: Scene, node: NodeView, peer: NodeView, traffic: LinkTraffic | None, *, wide: bool
+) -> tuple[str, str]:
+    if traffic is not None and traffic.lost * 2 > traffic.sent:
+        return f"{traffic.lost} lost", "bad"
+    if _is_alive(node, peer):
+        if peer.name in node.round_trips:
+            about = "~" if estimated(node) and not wide else ""
+            return f"{about}{node.round_trips[peer.name] / 1000:.1f} ms", ""
+        if traffic is not None and traffic.median_us >= 0:
+            arrow = ">" if scene.glyphs == "ascii" else "→"
+            return f"{arrow} {traffic.median_us / 1000:.1f} ms", ""
+    return "–", "faint"

@@ -1,0 +1,207 @@
+"""The node screen: one node's addresses, metrics, peers, data and events.
+
+Every figure comes from the node's own reports. The verdict line describes this node, not the cluster.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.membership.members import UNKNOWN_ADDRESS, NodeId
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.node.data_panel import (
+    Field,
+    data_fields,
+    data_summary,
+    detector_fields,
+    engine_fields,
+    paint_fields_panel,
+    wrapped,
+)
+from tui.screens.node.metrics_panel import metrics_of, paint_metrics_panel
+from tui.screens.node.peers_panel import paint_peers_panel
+from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
+from tui.screens.observed.ranges import paint_node_rings_panel
+from tui.screens.panels.event_list import is_own, paint_rows
+from tui.status.details.node_detail import node_sentence
+from tui.status.state.agreement import is_live
+from tui.status.text.event_rows import merge_lines
+from tui.status.text.external_systems import engine_info, reports
+from tui.view.format import age
+from tui.view.model import EventLine, NodeView
+from tui.view.text_width import text_width
+
+_WIDE: Final = 100
+_EVENTS_HEIGHT_MIN: Final = 4
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame = Frame(width, height)
+    name, box = subject(scene), body_box(width, height)
+    if name is None:
+        paint_chrome(frame, scene, "node")
+        paint_fields_panel(frame, box, "Node", [Field("", "No node has reported yet.", "faint")])
+        return frame
+    # A node that has never responded doesn't know which system it belongs to.
+    node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
+    paint_chrome(frame, scene, "node", name, node_sentence(scene.view, name, scene.now))
+    summary = data_summary(scene, node) if width < _WIDE else []
+    box = _paint_identity(frame, scene, box, node, summary)
+    if node.processes:
+        box, processes = box.split_bottom(
+            max(PROCESSES_HEIGHT_MIN - 2 * (width < _WIDE), box.height // 3)
+        )
+        paint_processes_panel(frame, processes, node.processes)
+    if width >= _WIDE:
+        _paint_wide(frame, scene, box, node)
+    else:
+        _paint_narrow(frame, scene, box, node)
+    return frame
+
+
+def subject(scene: Scene) -> NodeId | None:
+    """Return the selected node, or otherwise the first node."""
+    if scene.selected in scene.view.nodes:
+        return scene.selected
+    return next(iter(scene.view.nodes), None)
+
+
+def _paint_wide(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
+    left, right = box.split_left(box.width - max(56, box.width * 2 // 5))
+    charts = len(metrics_of(scene, node))
+    chart_rows = max(1, min(3, (left.height - 9) // max(1, charts)))
+    metrics, events = left.split_top(charts * chart_rows + 2 if charts else 0)
+    paint_metrics_panel(frame, scene, metrics, node, chart_rows=chart_rows)
+    events = _paint_rings(frame, scene, events, node)
+    _paint_events(frame, scene, events, node)
+    details = wrapped(engine_fields(node), right.width - 4)
+    data = data_fields(scene, node, right.width - 4)
+    settings = detector_fields(scene)
+    panels = [
+        (title, fields)
+        for title, fields in (("Details", details), ("Data", data), ("Failure detector", settings))
+        if fields
+    ]
+    needed = sum(len(fields) + 2 for _, fields in panels)
+    peer_rows = max(4, len(scene.view.nodes) + 2)
+    spare = max(0, right.height - needed - peer_rows) // (len(panels) + 1)
+    peers, right = right.split_top(
+        min(peer_rows + spare, max(7, right.height - needed)) if panels else right.height
+    )
+    paint_peers_panel(frame, scene, peers, node)
+    for index, (title, fields) in enumerate(panels, 1):
+        rows = len(fields) + 2 + spare
+        is_last = index == len(panels) or right.height - rows < 3
+        panel, right = right.split_top(right.height if is_last else rows)
+        paint_fields_panel(frame, panel, title, fields)
+
+
+def _paint_narrow(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
+    details = engine_fields(node)
+    rows = max(len(metrics_of(scene, node)) + len(details), min(8, len(scene.view.nodes))) + 2
+    top, events = box.split_top(rows if box.height - rows >= _EVENTS_HEIGHT_MIN else box.height)
+    metrics, peers = top.split_left(top.width - 33 if top.width >= 70 else top.width)
+    paint_metrics_panel(frame, scene, metrics, node, details=details)
+    paint_peers_panel(frame, scene, peers, node)
+    _paint_events(frame, scene, _paint_rings(frame, scene, events, node), node)
+
+
+def _paint_rings(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:
+    """Draw the node's share of each named ring, and return the area that remains for its events."""
+    rings = scene.view.observed.rings
+    rows = min(len(rings) + 3, box.height - _EVENTS_HEIGHT_MIN)
+    if not rings or rows < 4:
+        return box
+    panel, rest = box.split_top(rows)
+    paint_node_rings_panel(frame, scene, panel, node.name)
+    return rest
+
+
+def _paint_identity(
+    frame: Frame, scene: Scene, box: Box, node: NodeView, summary: list[Field]
+) -> Box:
+    """Draw the panel with the node's addresses, and return the area below it."""
+    width = box.width - 4
+    lines = [*_flowed(_addresses(node), width), *_flowed(summary, width)[:2]]
+    panel, below = box.split_top(len(lines) + 2)
+    details = _lifetime(scene, node)
+    address = "HTTP address" if node.telling is None else "address"
+    copies = scene.takes_keys and node.window not in ("", UNKNOWN_ADDRESS)
+    inner = paint_panel(
+        frame,
+        panel,
+        f"Node {node.name}",
+        status=[" · ".join(details[:count]) for count in range(len(details), 0, -1)],
+        legend=[[("y", "accent"), (f" copies the {address}", "muted")]] * copies,
+    )
+    for y, line in enumerate(lines[: inner.height], inner.y):
+        x = inner.x
+        for field in line:
+            x = frame.text(x, y, fit(f"{field.label} ", max(0, inner.right - x)), "muted")
+            x = frame.text(x, y, fit(field.value, max(0, inner.right - x)), field.role) + 3
+    return below
+
+
+def _flowed(fields: list[Field], width: int) -> list[list[Field]]:
+    """Distribute fields over as few lines as possible."""
+    lines: list[list[Field]] = []
+    room = 0
+    for field in fields:
+        length = len(field.label) + 1 + text_width(field.value)
+        if length > room:
+            lines.append([])
+            room = width
+        lines[-1].append(field)
+        room -= length + 3
+    return lines
+
+
+def _addresses(node: NodeView) -> list[Field]:
+    if node.telling is None:
+        return [
+            Field("HTTP address", node.window or "unknown", "accent" if node.window else "faint"),
+            Field("gossip address", node.gossip or "unknown", "" if node.gossip else "faint"),
+        ]
+    known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
+    first, *others = known or ["unknown"]
+    return [Field("address", first, "accent"), *(Field("peer address", each) for each in others)]
+
+
+def _lifetime(scene: Scene, node: NodeView) -> list[str]:
+    parts: list[str] = []
+    if node.started_at and is_live(node, scene.now) and reports(scene.view, "uptime"):
+        parts.append(f"uptime {age(scene.now - node.started_at)}")
+    if node.telling is None:
+        parts.append(f"incarnation {node.incarnation}")
+    elif node.incarnation:
+        parts.append(f"rejoined {node.incarnation}×")
+    if node.flaps:
+        parts.append(f"flapped {node.flaps}×")
+    if node.health:
+        parts.append(f"health score {node.health}")
+    return parts
+
+
+def node_lines(scene: Scene, name: NodeId) -> list[EventLine]:
+    """Return the events that a node reported or that are about it, oldest first."""
+    return [
+        line
+        for line in scene.view.events
+        if line.at <= scene.now and name in (line.node, line.subject, line.evicted)
+    ]
+
+
+def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
+    inner = paint_panel(frame, box, "Events", tab="events", subtitle="from or about this node")
+    if inner.height < 1:
+        return
+    rows = merge_lines(node_lines(scene, node.name), scene.view.nodes, own=is_own(scene))
+    paint_rows(frame, scene, inner, rows[-inner.height :])
+    if not rows:
+        frame.text(inner.x, inner.y, fit("No events yet.", inner.width), "faint")

@@ -1,0 +1,222 @@
+"""The Diagnosis panel: the full text of each problem, with its cause and the next step.
+
+On the Overview it takes the place of the Messages panel if the source traces no messages, or if an
+inspected cluster needs an operator. The remaining rows list the details that each node reports.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from tui.draw.frame import Frame, HitTarget, Jump, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.links import finding_target
+from tui.screens.panels.members_table import node_details
+from tui.screens.panels.parts import filtered_nodes
+from tui.screens.panels.wrapping import wrap
+from tui.status.health.checks import MEMBER_STATES
+from tui.status.health.findings import findings
+from tui.status.state.agreement import agreement
+from tui.status.state.observed import skipped_text
+from tui.status.text.external_systems import engine_info, remedies, reports
+from tui.status.text.statements import capitalized
+from tui.view.format import counted, cut_name, short_names
+from tui.view.text_width import text_width
+
+_OPENING: Final = re.compile(r"(?<=\w)\((?!\))")
+"""The parenthesis that starts the arguments of a function call."""
+
+
+class _Row(NamedTuple):
+    text: StyledText
+    target: HitTarget
+    continues: bool = False
+    """Whether the row continues the paragraph of the previous row."""
+
+
+def needs_diagnosis(scene: Scene) -> bool:
+    """Return whether to show the Diagnosis panel instead of the Messages panel."""
+    if not reports(scene.view, "messages"):
+        return True
+    return not scene.own and any(f.alarm and f.next_step for f in findings(scene.view, scene.now))
+
+
+def _alarms(scene: Scene) -> list[Finding]:
+    """Return the alarms, starting with those of the adapter as the verdict does. A member's state is
+    omitted if one of the adapter's alarms already explains it.
+    """
+    troubles = scene.view.troubles
+    explained = {name for each in troubles if each.alarm for name in each.nodes}
+    alarms = [
+        finding for finding in findings(scene.view, scene.now)
+        if finding.alarm and (
+            finding in troubles or finding.subcode not in MEMBER_STATES
+            or not explained.issuperset(finding.nodes)
+        )
+    ]  # fmt: skip
+    return sorted(alarms, key=lambda finding: finding not in troubles)
+
+
+def diagnosis_rows(scene: Scene, width: int) -> int:
+    """Return the height that a panel of the given width needs to show every problem in full."""
+    return len([*_rows(scene, _alarms(scene), max(10, width - 4))]) + 2
+
+
+def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> list[Finding]:
+    """Shorten the alarms so that as many as possible fit. The last alarms lose details first."""
+    forms = list(alarms)
+
+    def excess() -> int:
+        return sum(len([*_finding_rows(scene, form, width)]) for form in forms) - height
+
+    for index in reversed(range(1, len(forms))):
+        if excess() > 0:
+            impact = forms[index].short or forms[index].impact
+            step = forms[index].short_step or forms[index].first_step or forms[index].next_step
+            forms[index] = replace(forms[index], impact=impact, cause="", next_step=step)
+    return [_fitting_form(scene, forms[0], width, height), *forms[1:]]
+
+
+def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    alarms = _alarms(scene)
+    glyphs = SETS[scene.glyphs]
+    status = (
+        f"{glyphs.no} {counted(len(alarms), 'problem')}" if alarms else f"{glyphs.yes} no problems"
+    )
+    skipped = scene.view.observed.skipped_checks
+    if skipped and not alarms:
+        status = f"{glyphs.silent} {counted(len(skipped), 'check')} skipped"
+    width = max(10, box.width - 4)
+    rows = list(_rows(scene, alarms, width))
+    hidden = len(rows) - (box.height - 2)
+    if hidden > 0 and alarms:
+        rows = list(_rows(scene, _shortened(scene, alarms, width, box.height - 2), width))
+    more = first_fitting(("The status command prints the rest.", "more: status"), box.width - 5)
+    content = paint_panel(
+        frame,
+        box,
+        "Diagnosis",
+        status=(status,),
+        status_role="bad" if alarms else "warn" if skipped else "good",
+        legend=[[(more, "faint")]] if hidden > 0 and more else [],
+    )
+    if content.width < 10:
+        return
+    rows = _whole_paragraphs(rows, content.height)
+    if engine_info(scene.view) is not None and hidden <= 0:
+        rows += [_Row([], Jump("home"))] if rows and hidden < -3 else []
+        rows += _detail_rows(scene, content.width, content.height - len(rows))
+    for y, row in enumerate(rows[: content.height], content.y):
+        frame.runs(content.x, y, row.text)
+        frame.hit(content.x, y, content.width, 1, row.target)
+
+
+def _whole_paragraphs(rows: list[_Row], height: int) -> list[_Row]:
+    """Return the rows of the leading paragraphs that fit completely in `height` rows.
+
+    If even the first paragraph doesn't fit, it is truncated.
+    """
+    end = height
+    while 0 < end < len(rows) and rows[end].continues:
+        end -= 1
+    return rows[: end or height]
+
+
+def _breakable(text: str, width: int) -> str:
+    """Insert a space after the opening parentheses of any function call that is wider than `width`.
+
+    The spaces allow the call to wrap, and they don't change its meaning.
+    """
+    words = text.split(" ")
+    return " ".join(_OPENING.sub("( ", w) if text_width(w) > width else w for w in words)
+
+
+def _paragraph(
+    lead: tuple[str, str], text: str, role: str, width: int, target: HitTarget
+) -> Iterator[_Row]:
+    """Wrap a text, with `lead` before its first line and the other lines indented."""
+    indent = len(lead[0])
+    room = max(1, width - indent)
+    for number, line in enumerate(wrap(_breakable(text, room), room, break_on_hyphens=False)):
+        parts = [(" " * indent, "") if number else lead, (line.replace("( ", "("), role)]
+        yield _Row(parts, target, number > 0)
+
+
+def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
+    glyphs, target = SETS[scene.glyphs], finding_target(finding, scene.view)
+    mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
+    text = f"{finding.impact}: {finding.cause}." if finding.cause else f"{finding.impact}."
+    if not text.startswith(tuple(scene.view.nodes)):
+        text = capitalized(text)
+    yield from _paragraph(mark, text, "", width, target)
+    # A shorter step is better than an option that is broken across lines.
+    steps = filter(None, (finding.next_step, finding.first_step, finding.short_step))
+    whole = (s for s in steps if max(map(len, _breakable(s, width - 4).split(" "))) <= width - 4)
+    yield from _paragraph(
+        ("  → ", "accent"), next(whole, finding.next_step), "accent", width, target
+    )
+
+
+def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
+    """Return a problem report that is shortened to fit the given size.
+
+    The cause is shortened first, and then the suggested next step. A command is never cut off.
+    """
+    causes = finding.cause, finding.short_cause or finding.cause, ""
+    steps = (
+        finding.next_step,
+        finding.first_step or finding.next_step,
+        finding.short_step or finding.next_step,
+    )
+    forms = [replace(finding, cause=cause, next_step=step) for step in steps for cause in causes]
+    forms.append(replace(forms[-1], impact=finding.short or finding.impact))
+    fitting = (form for form in forms if len([*_finding_rows(scene, form, width)]) <= height)
+    return next(fitting, forms[-1])
+
+
+def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
+    view = scene.view
+    for finding in (*alarms, *(notice for notice in view.troubles if not notice.alarm)):
+        yield from _finding_rows(scene, finding, width)
+    for check in view.observed.skipped_checks:
+        mark = (f"{SETS[scene.glyphs].silent} ", "warn")
+        yield from _paragraph(mark, f"{skipped_text(check)}.", "", width, Jump("home"))
+    shown = {finding.detail for finding in alarms}
+    for when, step in remedies(view, split=bool(agreement(view, scene.now).sides)):
+        if step not in shown:
+            yield from _paragraph(
+                ("  → ", "accent"), f"{when}: {step}", "accent", width, Jump("matrix")
+            )
+
+
+def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
+    """Yield rows with the details that nodes report, starting with the selected node.
+
+    The available rows are shared among the nodes, and a detail is never truncated.
+    """
+    nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
+        : max(0, height)
+    ]
+    short = short_names(scene.view.nodes, width // 5)
+    for node in nodes:
+        lead = f"{short.get(node.name, cut_name(node.name, width // 2))}  "
+        lines = [""]
+        for detail in node_details(scene, node):
+            longer = f"{lines[-1]}, {detail}" if lines[-1] else detail
+            if text_width(lead) + text_width(longer) <= width:
+                lines[-1] = longer
+            elif text_width(lead) + text_width(detail) <= width and len(lines) < height // len(
+                nodes
+            ):
+                lines.append(detail)
+        for number, line in enumerate(filter(None, lines)):
+            yield _Row(
+                [(" " * text_width(lead) if number else lead, "title"), (line, "muted")], node.name
+            )

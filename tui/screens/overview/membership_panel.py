@@ -1,0 +1,219 @@
+"""The Membership panel of the Overview.
+
+A wide panel shows a table, and a narrow one shows one figure per node. If there are more nodes than
+rows, the nodes with a problem come first and the healthy nodes are packed into a grid. The bottom
+border shows the measured results of the clients' writes, so that a lost write is always visible.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.membership.members import NodeId
+from tui.draw.frame import Frame, Jump, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.forecast import data_claims
+from tui.screens.panels.members_table import (
+    Members,
+    followed_master,
+    hint_count,
+    paint_history,
+    paint_name,
+    paint_row_background,
+    paint_table,
+    state_label,
+    summarize_members,
+)
+from tui.screens.panels.parts import filtered_nodes, hidden, paint_master_mark
+from tui.status.state.agreement import is_live
+from tui.status.text.external_systems import engine_info
+from tui.view.format import counted, duration
+from tui.view.text_width import text_width
+
+TABLE_MIN_WIDTH: Final = 54
+"""Panel width in columns from which the table with a header is used."""
+_RUNNING: Final = ("alive", "refusing")
+
+
+def membership_rows(scene: Scene, width: int) -> int:
+    """Return the height that the panel needs to give every node its own row."""
+    return max(1, len(scene.view.nodes)) + 2 + (width >= TABLE_MIN_WIDTH)
+
+
+def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    # Short names leave room for the details that the owners of a named ring report.
+    members = summarize_members(scene, max(4, box.width // (7 if scene.view.observed.rings else 5)))
+    names = [node.name for node in filtered_nodes(scene)]
+    one_row_each = len(names) <= box.height - 2
+    as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= box.height - 3
+    status, role = _status(members)
+    content = paint_panel(
+        frame,
+        box,
+        "Membership",
+        tab="matrix",
+        subtitle=hidden(len(names), len(members.states))
+        or ("as seen by each node" if as_table and len(names) > 1 else ""),
+        status=status,
+        status_role=role,
+        legend=_legend(scene, box.width),
+    )
+    if content.height < 1 or content.width < 12 or not names:
+        return
+    if as_table:
+        paint_table(frame, members, content, names)
+    elif one_row_each:
+        _paint_rows(frame, members, content, names)
+    else:
+        _paint_problems_and_grid(frame, members, content, names)
+
+
+def _status(members: Members) -> tuple[tuple[str, ...], str]:
+    """Return the panel's status text in several lengths, and its colour role."""
+    glyphs = SETS[members.scene.glyphs]
+    if len(members.judged.parted) > 1:
+        return (f"{glyphs.no} {len(members.judged.parted)} sides",), "bad"
+    states = [state for state in members.states.values() if state.word != "left"]
+    alive = sum(state.word in _RUNNING for state in states)
+    roles = {state.role for state in states if not state.well}
+    if not states or (roles and roles <= {"joining"}):
+        mark, role = glyphs.joining, "muted"
+    elif not roles and any(members.judged.subjects[n].accusers for n in members.judged.apart):
+        return (f"{glyphs.suspect} views differ",), "warn"
+    elif not roles:
+        mark, role = glyphs.yes, "good"
+    else:
+        mark, role = (glyphs.no, "bad") if "dead" in roles else (glyphs.suspect, "warn")
+    return (f"{mark} {alive:,} of {len(states):,} alive", f"{alive:,}/{len(states):,} alive"), role
+
+
+def _legend(scene: Scene, width: int) -> list[StyledText]:
+    """Return the legend of the Membership panel, which shows whether each guarantee about client
+    writes holds. Violated guarantees come first.
+    """
+    engine = engine_info(scene.view)
+    if engine is not None:
+        return [[(f"{engine.engine} is polled every {duration(engine.every_us)}", "faint")]]
+    entries: list[StyledText] = []
+    for claim in sorted(data_claims(scene), key=lambda claim: claim.mark != "no"):
+        role = "bad" if claim.mark == "no" else "muted"
+        if text := first_fitting((claim.brief, claim.figure), width - 7):
+            entries.append([claim.shape(SETS[scene.glyphs]), (f" {text}", role)])
+    return entries
+
+
+def _paint_name_and_state(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> int:
+    """Draw a node's name and state in the compact layout, which has no header, and return the next
+    column.
+    """
+    paint_name(frame, members, name, x, y)
+    x += members.name_width + 1
+    if members.has_masters:
+        paint_master_mark(frame, members.scene, x, y, members.scene.view.nodes[name])
+        x += 2
+    return frame.runs(x, y, state_label(members, name))
+
+
+def _agreement(members: Members, name: NodeId) -> str:
+    """Return a text such as "3 of 4 agree" for a node that is suspect or dead."""
+    state = members.states[name]
+    if state.word not in ("suspect", "dead", "removed") or members.judged.parted:
+        return ""
+    return f"{state.said_by} of {state.observers} agree" if state.observers else ""
+
+
+def _note(members: Members, name: NodeId) -> tuple[str, str]:
+    """Return a short note about a node, and the note's colour role. The note is shown when the row
+    is too narrow for the node's history chart.
+    """
+    node = members.scene.view.nodes[name]
+    if text := _agreement(members, name):
+        return text, members.states[name].role
+    if is_live(node, members.scene.now) and (hints := hint_count(node)):
+        return counted(hints, "hint"), "warn"
+    return "", ""
+
+
+def _figure(members: Members, name: NodeId) -> tuple[str, str]:
+    """Return the single value that a narrow row shows for a node, and its colour role."""
+    view = members.scene.view
+    if members.has_masters:
+        return followed_master(members.scene, view.nodes[name])
+    if engine_info(view) is not None:
+        return "", ""
+    return (
+        (counted(members.replicas[name], "replica"), "muted")
+        if name in members.replicas
+        else ("", "")
+    )
+
+
+def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
+    rows = list(enumerate(names, box.y))
+    x = max(_paint_name_and_state(frame, members, name, box.x, y) for y, name in rows) + 2
+    figures = [_figure(members, name) for name in names]
+    notes = [_note(members, name) for name in names]
+    width = max(text_width(text) for text, _ in figures)
+    if width and x + width + 1 + max(text_width(text) for text, _ in notes) <= box.right:
+        for (y, _), (text, role) in zip(rows, figures, strict=True):
+            frame.text(x, y, text, role)
+        x += width + 1
+    if not any(text for text, _ in notes):
+        nodes = [members.scene.view.nodes[name] for name in names]
+        paint_history(frame, members, Box(x, box.y, box.right - x, len(names)), nodes, None)
+    for (y, name), (text, role) in zip(rows, notes, strict=True):
+        if x + text_width(text) <= box.right:
+            frame.right(box.right, y, text, role)
+        paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
+
+
+def _paint_problems_and_grid(
+    frame: Frame, members: Members, box: Box, names: Sequence[NodeId]
+) -> None:
+    problems = [name for name in names if not members.states[name].well]
+    problems.sort(key=lambda name: members.states[name].word == "left")
+    listed = problems[: box.height // 2]
+    for y, name in enumerate(listed, box.y):
+        x = _paint_name_and_state(frame, members, name, box.x, y)
+        replicas = members.replicas.get(name, 0)
+        for detail in (_agreement(members, name), counted(replicas, "replica") if replicas else ""):
+            if detail and x + 2 + len(detail) <= box.right:
+                x = frame.text(x + 2, y, detail, "muted")
+        paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
+    healthy = [name for name in names if members.states[name].well]
+    _paint_grid(frame, members, box.split_top(len(listed))[1], problems[len(listed) :] + healthy)
+
+
+def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -> None:
+    """Draw the nodes in a grid. If they don't all fit, the last row shows how many are omitted."""
+    if not names or box.height < 1:
+        return
+    longest_state = max(len(members.states[name].said) for name in names)
+    cell = members.name_width + longest_state + 5
+    with_state = len(names) <= (box.width + 2) // cell * box.height
+    cell = cell if with_state else members.name_width + 4
+    per_row = max(1, (box.width + 2) // cell)
+    shown = names
+    if len(names) > per_row * box.height:
+        shown = names[: per_row * (box.height - 1)]
+        if shown and members.scene.selected in names[len(shown) :]:
+            shown[-1] = NodeId(str(members.scene.selected))
+        _paint_remainder(frame, members, box, set(names).difference(shown))
+    for index, name in enumerate(shown):
+        x, y = box.x + index % per_row * cell, box.y + index // per_row
+        paint_name(frame, members, name, x, y)
+        label = state_label(members, name)
+        end = frame.runs(x + members.name_width + 1, y, label if with_state else label[:1])
+        frame.hit(x, y, end - x, 1, name)
+
+
+def _paint_remainder(frame: Frame, members: Members, box: Box, names: set[NodeId]) -> None:
+    unwell = sum(not members.states[name].well for name in names)
+    count = f"{len(names):,} more nodes" if len(names) > 1 else "1 more node"
+    detail = f"{unwell:,} not alive" if unwell else "all alive"
+    text = first_fitting((f"{count}, {detail}", count), box.width)
+    frame.text(box.x, box.bottom - 1, text, "warn" if unwell else "muted")
+    frame.hit(box.x, box.bottom - 1, text_width(text), 1, Jump("matrix"))

@@ -1,0 +1,128 @@
+"""The Overview: the ring, membership, messages and recovery stages on one screen.
+
+╭ Ring ─────────╮╭ Membership ─╮     This module only divides the space. Each panel has its own
+│               │╭ Messages ───╮     module, and chooses what to show for the box that it gets.
+│               │╭ Ownership ──╮     Events appears from about 120x36, and Ownership from about
+╰───────────────╯╭ Events ─────╮     200x55. Below 80x24, the ring and then the messages give way
+╭ Recovery ────────────────────╮     to the membership.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.events.screen import paint_events_panel
+from tui.screens.messages.sequence_panel import paint_messages_panel
+from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.observed.traffic import paint_links_panel
+from tui.screens.overview.diagnosis_panel import (
+    diagnosis_rows,
+    needs_diagnosis,
+    paint_diagnosis_panel,
+)
+from tui.screens.overview.membership_panel import membership_rows, paint_membership_panel
+from tui.screens.panels.ownership import paint_ownership_panel
+from tui.screens.recovery.panel import paint_recovery_panel
+from tui.status.health.alarms import alarms
+from tui.status.state.coverage import common_ring
+
+PanelPainter = Callable[[Frame, Scene, Box], None]
+
+_RING_MIN: Final = Box(0, 0, 30, 11)
+_COLUMN_MIN_WIDTH: Final = 40
+"""Columns that the panels beside the ring need."""
+_MEMBERSHIP_MIN_ROWS: Final = 7
+_MESSAGES_MIN_ROWS: Final = 7
+_MESSAGES_ROWS: Final = 10
+"""Rows that the Messages panel needs to show a whole write, with one row per arrow."""
+_MESSAGES_ROOMY_ROWS: Final = 14
+"""Rows that the Messages panel needs to also show the client and the message rates."""
+_MESSAGES_LARGE_ROWS: Final = 23
+"""Rows that the Messages panel needs to show each label above its arrow."""
+_EVENTS_ROWS: Final = 5
+_LINKS_MIN_ROWS: Final = 5
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame = Frame(width, height)
+    for paint_panel, box in arrange_panels(scene, body_box(width, height)):
+        paint_panel(frame, scene, box)
+    paint_chrome(frame, scene, "home")
+    return frame
+
+
+def arrange_panels(scene: Scene, body: Box) -> list[tuple[PanelPainter, Box]]:
+    """Return the panels that fit into `body`. Their boxes cover it without overlapping."""
+    panels: list[tuple[PanelPainter, Box]] = []
+    if body.height >= _MEMBERSHIP_MIN_ROWS + 4:
+        body, recovery = body.split_bottom(5 if body.height >= 26 else 4)
+        panels.append((paint_recovery_panel, recovery))
+    # A cell is twice as high as wide, so a round ring needs two columns per row.
+    ring_width = min(2 * body.height + 4, body.width * 49 // 100, body.width - _COLUMN_MIN_WIDTH)
+    if ring_width >= _RING_MIN.width and body.height >= _RING_MIN.height:
+        ring, body = body.split_left(ring_width)
+        panels.append((paint_cluster_panel, ring))
+    return panels + _arrange_column(scene, body)
+
+
+def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]:
+    if column.height < _MEMBERSHIP_MIN_ROWS + _MESSAGES_MIN_ROWS:
+        return [(paint_membership_panel, column)]
+    roomy = column.height >= _MEMBERSHIP_MIN_ROWS + 1 + _MESSAGES_ROOMY_ROWS + _EVENTS_ROWS
+    others = _MESSAGES_ROOMY_ROWS - 1 + _EVENTS_ROWS if roomy else _MESSAGES_ROWS
+    most = max(_MEMBERSHIP_MIN_ROWS, min(column.height - others, column.height * 2 // 5))
+    membership, rest = column.split_top(min(membership_rows(scene, column.width), most))
+    panels: list[tuple[PanelPainter, Box]] = [(paint_membership_panel, membership)]
+    paint_second = paint_diagnosis_panel if needs_diagnosis(scene) else paint_messages_panel
+    if scene.view.observed.links:
+        return panels + _arrange_links(scene, rest, roomy=roomy)
+    if not roomy:
+        return [*panels, (paint_second, rest)]
+    large = rest.height >= _MESSAGES_LARGE_ROWS + _EVENTS_ROWS
+    wanted = _MESSAGES_LARGE_ROWS if large else _MESSAGES_ROOMY_ROWS
+    messages, rest = rest.split_top(min(wanted, rest.height - _EVENTS_ROWS))
+    panels.append((paint_second, messages))
+    ownership_rows = _ownership_rows(scene)
+    if ownership_rows and rest.height >= ownership_rows + _EVENTS_ROWS:
+        ownership, rest = rest.split_top(ownership_rows)
+        panels.append((paint_ownership_panel, ownership))
+    return [*panels, (paint_events_panel, rest)]
+
+
+def _arrange_links(scene: Scene, box: Box, *, roomy: bool) -> list[tuple[PanelPainter, Box]]:
+    """Lay out the panels below the Membership panel, for an external system that reports its
+    traffic.
+
+    If there is a problem or a skipped check, the diagnosis panel takes precedence over the other
+    panels.
+    """
+    needs_room = bool(scene.view.observed.skipped_checks or alarms(scene.view, scene.now))
+    if not roomy:
+        return [(paint_diagnosis_panel if needs_room else paint_links_panel, box)]
+    most = box.height * 2 // 5 if needs_room else box.height - _EVENTS_ROWS
+    if needs_room:
+        most = min(most, box.height - diagnosis_rows(scene, box.width))
+        if most < _LINKS_MIN_ROWS:
+            return [(paint_diagnosis_panel, box)]
+    links, rest = box.split_top(min(len(scene.view.observed.links) + 3, most))
+    if needs_room or rest.height < 2 * _EVENTS_ROWS:
+        last = paint_diagnosis_panel if needs_room else paint_events_panel
+        return [(paint_links_panel, links), (last, rest)]
+    diagnosis, events = rest.split_top(rest.height // 2)
+    return [
+        (paint_links_panel, links),
+        (paint_diagnosis_panel, diagnosis),
+        (paint_events_panel, events),
+    ]
+
+
+def _ownership_rows(scene: Scene) -> int:
+    """Return the height of the Ownership panel, or 0 if the cluster has no partitions to show."""
+    ring = common_ring(scene.view.nodes, scene.now)
+    return len(ring.members) + 3 if ring is not None and ring.partitions > 1 else 0

@@ -1,0 +1,502 @@
+"""The cluster picture: the ring's partitions by health, the nodes, the followed key and its messages.
+
+This module decides what the picture shows, and `tui.draw.cluster_drawing` draws it. A cluster without
+a ring is drawn as its members, with a line from each follower to its master or between connected peers.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from itertools import combinations
+from typing import Final, NamedTuple
+
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import RingTable
+from tui.draw.cluster_drawing import HINT_MARK, KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
+from tui.draw.frame import Frame, StyledText
+from tui.draw.node_box import NodeBox, Tag
+from tui.draw.node_layout import CIRCLE_NODES_MAX
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.ring_band import Arc, Weight, swatch
+from tui.glyphs import SETS
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.panels.followed import playing_rows, shown_arrows
+from tui.screens.panels.ring_state import (
+    RingState,
+    has_masters,
+    key_location,
+    master_word,
+    node_labels,
+    ring_state,
+    shorten,
+    stand_ins,
+)
+from tui.status.details.key_detail import key_in_facts
+from tui.status.health.masters import architecture_of, leaders, mastership
+from tui.status.state.agreement import is_live
+from tui.status.state.placement import (
+    Health,
+    Location,
+    RingHealth,
+    master_ranges,
+    partitions_by_node,
+    ring_health,
+    slot_range,
+)
+from tui.status.text.external_systems import engine_info
+from tui.view.format import counted, share_of_keys, short_number
+from tui.view.model import Memo
+
+_ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
+_WEIGHTS: Final[dict[Health, Weight]] = {
+    Health.FULL: "full",
+    Health.DEGRADED: "half",
+    Health.CRITICAL: "broken",
+}
+"""The shapes that show a partition's health without colour."""
+_ARCHITECTURES: Final = {
+    "single": "one fixed master",
+    "primary": "a master and its workers",
+    "failover": "a master with failover",
+    "majority": "a master elected by majority",
+}
+_ORDINALS: Final = ("1st", "2nd", "3rd")
+_TAG_WIDTHS: Final = range(24, 8, -1)
+"""The columns to which a key is shortened. The narrowest box with a text has room for the last."""
+_MESH_NODES_MAX: Final = 8
+"""With more peers than this, only the links of the selected node are drawn."""
+_RANGES_MAX: Final = 24
+"""With more ranges than this, ownership is too fragmented to label each range with its owner."""
+DRAWING_MIN: Final = (16, 5)
+"""Columns and rows below which the panel shows only its title and status."""
+
+
+class LegendEntry(NamedTuple):
+    """A legend entry for the ring: one partition style and the number of partitions that are drawn
+    in it.
+    """
+
+    arc: Arc
+    partitions: int
+    short: str
+    long: str
+    """Continues a sentence that starts with the count."""
+
+
+class ClusterSummary(NamedTuple):
+    """The title, status and other texts that surround the cluster picture."""
+
+    title: str
+    subtitles: list[str]
+    status: list[str]
+    status_role: str
+    arcs: tuple[Arc, ...] = ()
+    entries: tuple[LegendEntry, ...] = ()
+
+
+def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "ring") -> None:
+    """Draw the cluster picture in a panel, with arrows for the messages of the trace that is being
+    replayed.
+    """
+    summary, location = summarise(scene), key_location(scene)
+    entries, arrows = legend(scene, summary, location), _arrows(scene)
+    story = scene.look.pictured or playing_rows(scene)[0]
+    if (
+        location is not None
+        and story is not None
+        and story.key not in ("", key_in_facts(location.key))
+    ):
+        # In colour, these arrows would seem to belong to the key that is marked.
+        arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
+        entries += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
+    paint_border(frame, box, summary, entries, tab)
+    paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
+
+
+def paint_border(
+    frame: Frame,
+    box: Box,
+    summary: ClusterSummary,
+    entries: list[StyledText],
+    tab: ScreenName | None,
+) -> None:
+    """Draw the panel's border. A subtitle takes precedence over the long form of the status."""
+    room = box.width - len(summary.title) - len(summary.status[-1]) - (13 if tab else 11)
+    subtitle = first_fitting(summary.subtitles, room)
+    paint_panel(
+        frame,
+        box,
+        summary.title,
+        tab=tab,
+        subtitle=subtitle,
+        status=summary.status[-1:] if subtitle else summary.status,
+        status_role=summary.status_role,
+        legend=entries,
+    )
+
+
+def _arrows(scene: Scene) -> tuple[Arrow, ...]:
+    return tuple(Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene))
+
+
+def paint_picture(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    summary: ClusterSummary,
+    location: Location | None,
+    *,
+    arrows: tuple[Arrow, ...] = (),
+    numbered: bool = False,
+) -> None:
+    """Draw the picture of the cluster without a border. If `numbered` is set, the partitions and
+    the replicas of the key are labelled with numbers.
+    """
+    if box.width < DRAWING_MIN[0] or box.height < DRAWING_MIN[1] or min(box.x, box.y) < 0:
+        return
+    state = ring_state(scene)
+    ring = state.table if state.has_ring else None
+    labels = node_labels(tuple(state.states), max(5, box.width // (7 if ring else 4)))
+    nodes = node_boxes(scene, state, labels, location, numbered=numbered)
+    scale: tuple[str, ...] = ()
+    if ring is not None and numbered and box.height >= 20:
+        count = ring.slots or ring.partitions
+        scale = ("0", str(count // 2), str(count - 1))
+    drawing = Drawing(
+        sides=tuple(tuple(nodes[name] for name in side) for side in drawing_sides(state)),
+        arcs=summary.arcs,
+        ranges=_ranges(ring, labels) if ring is not None and ring.led else (),
+        pin=_pin(ring, location, box) if ring is not None and location is not None else None,
+        links=_links(scene, state),
+        arrows=arrows,
+        scale=scale,
+        glyphs=scene.glyphs,
+        colour=scene.colour,
+    )
+    picture = draw_cluster(drawing, box.width, box.height)
+    frame.paste(picture, box.x, box.y)
+    for hit in picture.hits:
+        frame.hit(box.x + hit.x, box.y + hit.y, hit.width, hit.height, hit.target)
+
+
+# --- the band, the title and the legend ---------------------------------------------------------------
+
+
+_SUMMARIES: Final = Memo[ClusterSummary](16)
+
+
+def summarise(scene: Scene) -> ClusterSummary:
+    state = ring_state(scene)
+    if state.table is None or not state.has_ring:
+        return _summarise_members(scene, state)
+    ring = state.table
+    health = ring_health(scene.view, ring, state.judged)
+    choices = scene.selected, scene.colour, scene.glyphs
+    return _SUMMARIES.of((ring, health), choices, lambda: _summarise_ring(scene, ring, health))
+
+
+def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> ClusterSummary:
+    owned = partitions_by_node(ring).get(scene.selected) if scene.selected else None
+    shaped = not scene.colour or scene.glyphs == "ascii"
+    arcs, lit = partition_arcs(health.partitions, owned, shaped)
+    entries = _health_entries(ring, health, shaped, lit=lit)
+    status, role = _ring_status(scene, ring, health)
+    if lit and owned is not None and scene.selected is not None:
+        name = shorten(scene.selected, 12)
+        if role == "good":
+            count = f"{len(owned)} of {ring.partitions}"
+            share = share_of_keys(ring, len(owned)) if ring.slots else count
+            status, role = [f"{name} holds {share}"], "title"
+        others = _arc(Health.FULL, False, shaped, calm=role == "title")
+        rest = ring.partitions - len(owned)
+        entries = (
+            LegendEntry(Arc("selection"), len(owned), f"on {name}", f"have a replica on {name}"),
+            LegendEntry(others, rest, "elsewhere", "do not"),
+            *(entry for entry in entries[1:] if entry.partitions),
+        )
+    if ring.slots:
+        subtitles = [f"{ring.slots:,} hash slots"]
+    else:
+        partitions = counted(ring.partitions, "partition")
+        subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
+    return ClusterSummary("Ring", subtitles, status, role, arcs, entries)
+
+
+def _arc(health: Health, lit: bool | None, shaped: bool, *, calm: bool = False) -> Arc:
+    """Return the drawing style of a partition. `lit` is None unless a node's partitions are
+    highlighted.
+
+    Highlighting never hides a problem, because an unhealthy partition keeps its colour.
+    """
+    role, weight = _ROLES[health], _WEIGHTS[health] if shaped else "full"
+    if lit is None:
+        return Arc(role, weight, health)
+    if lit:
+        return Arc(role if health else "selection", weight, health)
+    if calm:
+        return Arc("border", "line" if shaped else "full")
+    return Arc(role, "line" if shaped and health < Health.CRITICAL else "half", health)
+
+
+def partition_arcs(
+    partitions: tuple[Health, ...], owned: frozenset[int] | None, shaped: bool
+) -> tuple[tuple[Arc, ...], bool]:
+    """Return the drawing style of each partition, and whether the selected node's partitions are
+    highlighted.
+    """
+    unhealthy = {partition for partition, health in enumerate(partitions) if health}
+    # The partitions of the only node that is down already stand out.
+    if owned is None or (unhealthy and owned == unhealthy):
+        return tuple(_arc(health, None, shaped) for health in partitions), False
+    arcs = (_arc(h, p in owned, shaped, calm=not unhealthy) for p, h in enumerate(partitions))
+    return tuple(arcs), True
+
+
+def _health_entries(
+    ring: RingTable, health: RingHealth, shaped: bool, *, lit: bool
+) -> tuple[LegendEntry, ...]:
+    replicas, quorum = ring.replicas, health.quorum
+    if ring.led:
+        texts = [
+            ("all up", "have their master and replicas up"),
+            ("replica down", "lack a replica"),
+            ("no master", "have no master up"),
+        ]
+    else:
+        up = f"{counted(replicas, 'replica')} up"
+        some = str(quorum) if quorum == replicas - 1 else f"{quorum} to {replicas - 1}"
+        few = "none" if quorum == 1 else "1 or none" if quorum == 2 else f"under {quorum}"
+        texts = [
+            (up, f"have {up}"),
+            (f"only {some}", f"have {some} up: still a quorum"),
+            (f"{few} up", f"have {few} up"),
+        ]
+        if health.divided:
+            texts[0] = ("replicas on one side", "have all replicas on one side")
+            texts[1] = ("divided", "have a quorum on one side")
+            texts[2] = ("no quorum", "have a quorum on no side")
+    return tuple(
+        LegendEntry(_arc(level, lit or None, shaped), health.partitions.count(level), *text)
+        for level, text in zip(Health, texts, strict=True)
+        if level is not Health.DEGRADED or ring.led or quorum < replicas
+    )
+
+
+def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> tuple[list[str], str]:
+    glyphs = SETS[scene.glyphs]
+    critical = health.partitions.count(Health.CRITICAL)
+    degraded = health.partitions.count(Health.DEGRADED)
+    if health.divided:
+        count, symbol, word, role = health.divided, glyphs.suspect, "divided", "warn"
+    elif critical:
+        word = "unavailable" if ring.led else "below quorum"
+        count, symbol, role = critical, glyphs.dead, "bad"
+    elif degraded:
+        count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"
+    else:
+        return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
+    if ring.slots:
+        share = share_of_keys(ring, count)
+        return [f"{symbol} {share} {word}", f"{symbol} {share.split()[0]} {word}"], role
+    return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
+
+
+def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
+    view, glyphs, word = scene.view, SETS[scene.glyphs], master_word(scene)
+    engine, masters = engine_info(view), leaders(view, scene.now)
+    nodes = counted(len(state.states), "node")
+    kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
+    subtitles = [f"{nodes}, {kind}" if engine is None else f"{nodes} of {kind}"] if kind else []
+    unwell = sum(condition != "up" for condition in state.conditions.values())
+    if len(masters) > 1:
+        status, role = f"{glyphs.dead} {len(masters)} {word}s", "bad"
+    elif state.judged.parted:
+        status, role = f"{glyphs.dead} {len(state.judged.parted)} sides", "bad"
+    elif masters:
+        status, role = f"{word} {shorten(masters[0], 14)}", "warn" if unwell else "good"
+    elif has_masters(scene):
+        status, role = f"{glyphs.dead} no {word}", "bad"
+    elif unwell:
+        status, role = (
+            f"{glyphs.suspect} {len(state.states) - unwell} of {len(state.states)} up",
+            "warn",
+        )
+    else:
+        status, role = f"{glyphs.yes} all up" if state.states else "", "good"
+    return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
+
+
+def table_conflict(scene: Scene) -> list[StyledText]:
+    """Return a legend entry that warns that the nodes disagree on the partition table. The result
+    is empty if all nodes use the table that is drawn.
+    """
+    state, nodes = ring_state(scene), scene.view.nodes
+    if state.table is None or not state.has_ring:
+        return []
+    tables = [ring for name in state.judged.observers if (ring := nodes[name].ring) is not None]
+    other = sum(table.digest != state.table.digest for table in tables)
+    verb = "uses" if other == 1 else "use"
+    return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
+
+
+def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> list[StyledText]:
+    """Return the entries for the bottom border, most important first."""
+    state, glyphs = ring_state(scene), SETS[scene.glyphs]
+    entries = table_conflict(scene) + [
+        [swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
+        for entry in summary.entries
+        if entry.partitions
+    ]
+    line = swatch(Arc("band", "line"), scene.glyphs)
+    if has_masters(scene):
+        entries.append([(glyphs.crown, "title"), (f" {master_word(scene)}", "muted")])
+        entries.append([line, (" follows", "muted")])
+    elif not state.has_ring and _links(scene, state):
+        entries.append([line, (" see each other as alive", "muted")])
+    if len(state.states) > CIRCLE_NODES_MAX:
+        entries.append([(glyphs.alive, "band"), (" node", "muted")])
+    if state.has_ring and state.judged.parted and not has_masters(scene):
+        entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
+    if location is not None and location.key:
+        entries.append([(KEY_MARK, "accent"), (f" key “{shorten(location.key, 16)}”", "muted")])
+    return entries
+
+
+def _pin(ring: RingTable, location: Location, box: Box) -> Pin:
+    turn = (location.partition + 0.5) / ring.partitions
+    place = f"partition {location.partition}"
+    if ring.slots:
+        place = f"slot {location.slot}" if location.key else slot_range(ring, location.partition)
+    if not location.key:
+        return Pin(turn, (place,) if ring.slots else (place, str(location.partition)))
+    labels = tuple(shorten(location.key, width) for width in (max(9, box.width // 4), 9))
+    return Pin(turn, labels, place if box.height >= 20 else "")
+
+
+def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
+    ranges = master_ranges(ring)
+    if len(ranges) > _RANGES_MAX:
+        return ()
+    return tuple(
+        Range(start / ring.partitions, end / ring.partitions, labels[master] if master else "")
+        for start, end, master in ranges
+    )
+
+
+# --- the nodes ------------------------------------------------------------------------------------------
+
+
+def drawing_sides(state: RingState) -> list[list[NodeId]]:
+    """Return the nodes in drawing order, grouped by their side of a network split. Nodes without a
+    side join the smallest group.
+    """
+    names = list(state.states)
+    if state.table is not None and state.table.led:  # Nodes sit beside the range that they store.
+        owned, end = partitions_by_node(state.table), state.table.partitions
+        names.sort(key=lambda name: min(owned.get(name, ()), default=end))
+    side_of = {name: index for index, side in enumerate(state.judged.parted) for name in side}
+    if not side_of:
+        return [names]
+    smallest = len(state.judged.parted) - 1
+    sides: dict[int, list[NodeId]] = {}
+    for name in names:
+        sides.setdefault(side_of.get(name, smallest), []).append(name)
+    return list(sides.values())
+
+
+def _tags(
+    scene: Scene, state: RingState, location: Location | None, *, numbered: bool
+) -> dict[NodeId, tuple[Tag, ...]]:
+    """Return the labels to draw on the nodes in the cluster picture.
+
+    A node gets a label if it stores a replica of the key that the user follows, or hints for such a
+    replica. During a network split, every node that stores hints gets a label.
+    """
+    tags: dict[NodeId, tuple[Tag, ...]] = {}
+    nodes = scene.view.nodes
+    if location is not None:
+        for index, name in enumerate(location.replicas):
+            ordinal = _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
+            ranked = numbered and state.has_ring and location.slot is None and location.key
+            texts = (ordinal,) if ranked else _key_variants(location.key)
+            if state.conditions[name] != "down":
+                tags[name] = (Tag(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
+    if state.judged.parted:
+        for name in state.judged.observers:
+            if count := sum(hints.count for hints in nodes[name].hints):
+                texts = (counted(count, "hint"), short_number(count))
+                tags[name] = (*tags.get(name, ()), Tag(HINT_MARK, texts, "warn"))
+    elif location is not None:
+        for name, replica in stand_ins(state, location).items():
+            if any(hints.target == replica and hints.count for hints in nodes[name].hints):
+                tags[name] = (Tag(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
+    return tags
+
+
+@lru_cache(maxsize=8)
+def _key_variants(key: str) -> tuple[str, ...]:
+    """Return a key and its shortened forms for a node's tag, longest first. The last form is the
+    word "key", because a few letters of a key would be unreadable.
+    """
+    return tuple(dict.fromkeys((key, *(shorten(key, width) for width in _TAG_WIDTHS), "key")))
+
+
+def node_boxes(
+    scene: Scene,
+    state: RingState,
+    labels: dict[str, str],
+    location: Location | None,
+    *,
+    numbered: bool,
+) -> dict[NodeId, NodeBox]:
+    """Return the box of each node, with its state, its role and its tags."""
+    glyphs, tags = SETS[scene.glyphs], _tags(scene, state, location, numbered=numbered)
+    boxes: dict[NodeId, NodeBox] = {}
+    for name, node_state in state.states.items():
+        node, condition = scene.view.nodes.get(name), state.conditions[name]
+        symbol, caption = "", ""
+        if condition != "up":
+            symbol, caption = node_state.glyph(scene.glyphs), node_state.said
+        role = mastership(scene.view, node, scene.now) if node is not None else ""
+        if role and condition != "down":
+            symbol = glyphs.crown if role == "acting" else glyphs.shadow
+            caption = caption or master_word(scene)
+        selected = name == scene.selected
+        boxes[name] = NodeBox(
+            name, labels[name], condition, symbol, caption, tags.get(name, ()), selected
+        )
+    return boxes
+
+
+def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
+    """Return the pairs of nodes to connect with a line.
+
+    Each follower is connected to its master. In a cluster with neither masters nor a ring, each
+    node is connected to its peers.
+    """
+    nodes, judged = scene.view.nodes, state.judged
+    side_of = {name: index for index, side in enumerate(judged.parted) for name in side}
+    if has_masters(scene):
+        pairs = [(name, nodes[name].rule.master) for name in judged.observers]
+        pairs = [pair for pair in pairs if state.conditions.get(pair[1], "down") != "down"]
+    elif state.has_ring:
+        return ()
+    else:
+
+        def sees(observer: NodeId, subject: NodeId) -> bool | None:
+            """Return whether `observer` considers `subject` alive. Return None if the observer
+            isn't reporting.
+            """
+            if not is_live(nodes[observer], scene.now):
+                return None
+            belief = nodes[observer].beliefs.get(subject)
+            return belief is not None and belief.state is MemberState.ALIVE
+
+        names = [name for name in state.states if name in nodes]
+        if len(names) <= _MESH_NODES_MAX:
+            pairs = list(combinations(names, 2))
+        else:
+            pairs = [(scene.selected, name) for name in names if scene.selected in state.states]
+        pairs = [(a, b) for a, b in pairs if a and {sees(a, b), sees(b, a)} - {None} == {True}]
+    return tuple((a, b) for a, b in pairs if a != b and side_of.get(a) == side_of.get(b))

@@ -1,0 +1,133 @@
+"""Draws rows of the event log: a time, a state symbol and a sentence."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting
+from tui.glyphs import SETS, Glyphs
+from tui.scene import Scene, clock
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.parts import filtered_lines, jump_to
+from tui.status.text.event_rows import EventRow, merge_lines
+from tui.view.model import Memo
+from tui.view.text_width import text_width
+
+OFFSET_MAX_US: Final = 600_000_000
+"""Largest offset from the start of an incident. Later rows show the clock time."""
+_CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
+"""A colon, a parenthesis, or a comma that isn't inside a list of names."""
+_ROWS: Final[Memo[list[EventRow]]] = Memo(8)
+
+
+def is_own(scene: Scene) -> bool:
+    """Return whether the viewer is the one who injects faults."""
+    return scene.own and scene.takes_keys
+
+
+def merged_rows(scene: Scene) -> list[EventRow]:
+    """Return the rows of the cluster-wide event log, up to the time being displayed. Routine
+    maintenance events are included only if a filter is active.
+    """
+    events = scene.view.events
+    end = len(events)
+    while end and events[end - 1].at > scene.now:
+        end -= 1
+
+    sampled = scene.view.sample is not None
+
+    def merge() -> list[EventRow]:
+        lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
+        return merge_lines(lines, scene.view.nodes, own=is_own(scene), sampled=sampled)
+
+    return _ROWS.get(
+        events, (end, scene.filter, is_own(scene), len(scene.view.nodes), sampled), merge
+    )
+
+
+def offset_text(at: int, origin: int) -> str:
+    """Format the time since `origin`, such as "+0.55 s". Return an empty string if `origin` is 0 or
+    the offset is out of range.
+    """
+    offset = at - origin
+    if not origin or not 0 <= offset < OFFSET_MAX_US:
+        return ""
+    digits = 2 if offset < 9_995_000 else 1 if offset < 99_950_000 else 0
+    return f"+{offset / 1e6:.{digits}f} s"
+
+
+def _symbol(glyphs: Glyphs, row: EventRow) -> tuple[str, str]:
+    if row.kind == "probe":
+        return glyphs.silent, "muted"
+    match row.tone:
+        case "good":
+            return glyphs.yes, "good"
+        case "warn":
+            return glyphs.suspect, "warn"
+        case "bad":
+            return glyphs.dead, "bad"
+        case "plain" | "muted":
+            return glyphs.alive, "faint"
+
+
+def paint_rows(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    rows: Sequence[EventRow],
+    *,
+    origin: int = 0,
+    precise: bool = False,
+) -> None:
+    """Draw event log rows from the top of a box.
+
+    Events after the time `origin` show how much later they happened. With `precise`, every row
+    shows its clock time with milliseconds, and the offset has its own column.
+    """
+    glyphs = SETS[scene.glyphs]
+    rows = rows[: box.height]
+    offsets = [offset_text(row.at, origin) for row in rows]
+    if precise:
+        columns = 9 if any(offsets) else 0
+        times = [
+            f"{clock(scene, row.at, 3)}{offset:>{columns}}"
+            for row, offset in zip(rows, offsets, strict=True)
+        ]
+    else:
+        times = [text or clock(scene, row.at, 0) for row, text in zip(rows, offsets, strict=True)]
+    time_width = max(map(len, times), default=0)
+    room = box.width - time_width - 4
+    if room < 2:
+        return
+    fact = scene.line.fact if scene.line is not None else None
+    for y, (row, time) in enumerate(zip(rows, times, strict=True), start=box.y):
+        if fact is not None and any((fact.at, fact.node) == (e.at, e.node) for e in row.lines):
+            frame.text(box.x, y, " " * box.width, bg="selected.bg")
+            frame.text(box.x - 1, y, glyphs.here, "notice", bold=True)
+        x = frame.text(box.x, y, time.rjust(time_width), "faint")
+        frame.hit(box.x, y, time_width, 1, jump_to(scene, row.lines[0]))
+        x = frame.text(x + 2, y, *_symbol(glyphs, row)) + 1
+        text = first_fitting(row.texts, room) or whole_clauses(row.texts[-1], room)
+        frame.text(x, y, text, "muted" if row.lines[0].upkeep or row.tone == "muted" else "")
+        reporters = {line.node for line in row.lines}
+        node = row.lines[0].node if len(reporters) == 1 else row.lines[0].subject
+        node = node if node in scene.view.nodes else row.lines[0].subject
+        if node in scene.view.nodes:
+            frame.hit(x, y, text_width(text), 1, node)
+
+
+def whole_clauses(text: str, room: int) -> str:
+    """Shorten a sentence to `room` columns by dropping its last clauses. If too little would
+    remain, truncate the sentence with an ellipsis instead.
+    """
+    if text_width(text) <= room:
+        return text
+    ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= room]
+    # The part after a semicolon is advice, which can mislead unless it is complete.
+    advice = text.find("; ", 0, room + 2)
+    clauses = text[: advice if advice > 0 else max(ends, default=0)]
+    balanced = clauses.count("(") == clauses.count(")")
+    return clauses if balanced and room // 3 < text_width(clauses) <= room else fit(text, room)

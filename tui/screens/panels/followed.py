@@ -1,0 +1,85 @@
+"""The stored key and the trace (story) that all panels show at the same time."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId
+from tui.scene import Scene
+from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_of
+from tui.status.stories.story import Story
+from tui.status.stories.story_playback import KeptStories, refresh_stories, rows_played
+
+ARROWS_MAX: Final = 4
+
+
+class ShownArrow(NamedTuple):
+    """A traced message between two nodes, for the cluster picture."""
+
+    source: NodeId
+    target: NodeId
+    label: str
+    """A word or two, such as "write" or "hint"."""
+    role: str
+    lost: bool = False
+    reply: bool = False
+
+
+def kept_stories(scene: Scene) -> KeptStories:
+    speed = scene.simulated.speed if scene.simulated is not None else 1.0
+    return refresh_stories(scene.look.kept, scene.view, scene.now, scene.followed_key, speed)
+
+
+def followed_key(scene: Scene) -> str:
+    """Return the key to highlight in the dashboard.
+
+    This is the key that the user chose to follow, or otherwise the key of the trace being replayed.
+    If there is neither, the result is an empty string.
+    """
+    if scene.followed_key:
+        return scene.followed_key
+    story = scene.look.pictured or kept_stories(scene).playing
+    return story.key if story is not None else ""
+
+
+def playing_rows(scene: Scene) -> tuple[Story | None, int]:
+    """Return the trace that is being replayed, and how many of its rows have been shown so far."""
+    kept = kept_stories(scene)
+    if kept.playing is None:
+        return None, 0
+    count = len(sequence_of(kept.playing, scene.view).rows)
+    if not scene.motion or (scene.simulated is not None and scene.simulated.paused):
+        return kept.playing, count
+    return kept.playing, min(count, rows_played(kept, scene.now))
+
+
+def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
+    """Return the message arrows to draw in the cluster picture.
+
+    The arrows are the requests that the replay of a trace has shown so far, with at most one per
+    pair of nodes. If a step is selected on the Messages tab, only that step is returned.
+    """
+    if (story := scene.look.pictured) is not None:
+        rows = sequence_of(story, scene.view).rows
+        if scene.look.step is not None:
+            selected = (row for row in rows if row.fact.id == scene.look.step)
+            return tuple(_arrow(row) for row in selected if _joins_nodes(row))
+        played = len(rows)
+    else:
+        story, played = playing_rows(scene)
+    if story is None:
+        return ()
+    requests: dict[frozenset[NodeId], SequenceRow] = {}
+    for row in sequence_of(story, scene.view).rows[:played]:
+        if row.shape == "request" and _joins_nodes(row):
+            requests.setdefault(frozenset((row.source, row.target)), row)
+    return tuple(map(_arrow, list(requests.values())[-ARROWS_MAX:]))
+
+
+def _joins_nodes(row: SequenceRow) -> bool:
+    return row.source != row.target and CLIENT not in (row.source, row.target)
+
+
+def _arrow(row: SequenceRow) -> ShownArrow:
+    label = next((label for label in row.labels if len(label) <= 8), row.labels[-1])
+    return ShownArrow(row.source, row.target, label, row.role, row.lost, row.shape == "reply")

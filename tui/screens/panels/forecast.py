@@ -1,0 +1,638 @@
+"""Forecasts with their countdowns, and measured claims.
+
+A forecast is based on a time that a node reported, such as the deadline of a suspicion, or on the nodes'
+configuration, such as the delay before a dead node leaves the ring. A claim appears as soon as it has been
+measured, always with its figures, and it stays visible when it is violated.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import StageName
+from cluster.analysis.masters import dual_master_us, shared_terms
+from cluster.config import PROFILES, SECOND, Config
+from cluster.membership.members import MemberState, NodeId, natural_order
+from tui.glyphs import Glyphs
+from tui.scene import Scene
+from tui.status.health.masters import architecture_of
+from tui.status.health.refusals import SPAN_US, current_share, low_success_rate
+from tui.status.health.secrets import find_secret_mismatch
+from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.coverage import (
+    common_ring,
+    partitions_by_replica_count,
+    refuses_writes,
+    replicas_per_member,
+)
+from tui.status.text.external_systems import engine_info, nodes_not_replicating, remedies
+from tui.status.text.incident_text import audit_was_early
+from tui.view.format import counted, duration, joined
+from tui.view.model import Belief, Memo, NodeView
+
+_SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
+"""The short form of a remedy, which can contain a command and must not be cut off."""
+ClaimMark = Literal["yes", "no", "open", "pending"]
+"""The status of a checked guarantee. The status is "pending" until the guarantee has been tested.
+"""
+NO_WRITE_LOST: Final = "No acknowledged write lost"
+
+OUTAGE_BOUND_US = SECOND // 2
+"""Longest time for which writes may be rejected after a kill."""
+
+
+class MeasuredClaim(Struct, frozen=True):
+    """A guarantee of the cluster, such as "no write is lost", with the measurement that shows
+    whether it holds.
+    """
+
+    mark: ClaimMark
+    text: str
+    figure: str
+    brief: str
+    """The claim and its figure in at most 34 characters."""
+
+    def shape(self, glyphs: Glyphs) -> tuple[str, str]:
+        """Return the symbol and the colour role that show whether the guarantee holds."""
+        match self.mark:
+            case "yes":
+                return glyphs.yes, "good"
+            case "no":
+                return glyphs.no, "bad"
+            case "open":
+                return glyphs.suspect, "warn"
+            case "pending":
+                return glyphs.joining, "muted"
+
+
+def profile_of(scene: Scene) -> Config | None:
+    """Return the configuration profile that the nodes report."""
+    names = [node.profile for node in scene.view.nodes.values() if node.profile]
+    for known, config in PROFILES.items():
+        if names and known == names[0]:
+            return config
+    return None
+
+
+# --- Forecasts -----------------------------------------------------------------------------------
+
+
+RECONNECTED: Final = "once reconnected"
+"""Text shown instead of a time for events that wait until a network split is healed."""
+MOST_BACK: Final = "once a majority is back"
+"""Text shown instead of a time for re-replication, which doesn't start while half of the ring is
+down.
+"""
+SAME_SECRET: Final = "once the secrets match"
+"""Text shown instead of a time for events that wait until all nodes use the same secret."""
+WRITABLE: Final = "once their disks accept writes"
+"""Text shown instead of a time for events that wait for free disk space or a higher limit."""
+UNTIL_STOPPED: Final = {True: "until you stop it", False: "until stopped"}
+"""Text for how long an injected network fault lasts, keyed by whether the viewer can stop the
+fault.
+"""
+_UNSCHEDULED_US: Final = 10**12
+"""Offset that sorts events without a time after all others."""
+
+
+class Due(Struct, frozen=True):
+    """An event that will happen unless something changes."""
+
+    when: str
+    """When the event happens, such as "now", "in 5.7 s" or "once n4 is back"."""
+    what: str
+    left: float = -1.0
+    """The remaining share of the waiting time, from 1 to 0. Negative if the event has no deadline."""
+    user: NodeId | None = None
+    """The node that must be restarted first."""
+    short: str = ""
+    """A shorter form of `what`. Empty if there is none."""
+    stage: StageName | None = None
+    """The stage that this event starts for `nodes`."""
+    nodes: tuple[NodeId, ...] = ()
+
+    @property
+    def variants(self) -> tuple[str, ...]:
+        """The descriptions of the event, from longest to shortest."""
+        return (self.what, self.short) if self.short else (self.what,)
+
+    @property
+    def text(self) -> str:
+        """The time and the event as one line."""
+        return f"{self.when}: {self.what}"
+
+
+_FORECASTS: Final[Memo[list[Due]]] = Memo(2)
+
+
+class _Leaving(NamedTuple):
+    """A dead node that is about to leave a ring."""
+
+    name: NodeId
+    since: int
+    at: int
+    copies: int
+    """Number of the node's replicas that other nodes take over."""
+
+
+class _Accused(NamedTuple):
+    """A running node that is suspected, with the start and the deadline of the suspicion."""
+
+    name: NodeId
+    since: int
+    at: int
+
+
+def forecasts(scene: Scene) -> list[Due]:
+    """Return the expected events, soonest first. Events without a time come last."""
+    key = scene.now, scene.own, scene.takes_keys
+    return list(_FORECASTS.get(scene.view, key, lambda: _forecasts(scene)))
+
+
+def _forecasts(scene: Scene) -> list[Due]:
+    view, now = scene.view, scene.now
+    judged = agreement(view, now)
+    due = [
+        *_network_faults(scene),
+        *_death_deadlines(scene, judged),
+        *_ring_removals(scene, judged),
+        *_successions(scene),
+    ]
+    if engine_info(view) is not None:
+        repairs = remedies(view, split=bool(judged.sides))
+        due += [
+            (now + _UNSCHEDULED_US + n, Due(*item, short=_SEE_DIAGNOSIS))
+            for n, item in enumerate(repairs)
+        ]
+    elif judged.sides and architecture_of(view) == "masterless":
+        both = "both" if len(judged.sides) == 2 else "all"
+        condition = SAME_SECRET if find_secret_mismatch(view, judged, now) else RECONNECTED
+        due.append((now + _UNSCHEDULED_US, Due(condition, f"{both} sides exchange their writes")))
+    filling: dict[tuple[str, bool], list[NodeView]] = {}
+    """The nodes that are receiving partitions, by what they wait for and whether their disks reject
+    writes.
+    """
+    for node in view.nodes.values():
+        if is_live(node, now) and node.filling and node.name not in nodes_not_replicating(view):
+            obstacle = node.waiting_on, refuses_writes(node, now)
+            filling.setdefault(obstacle, []).append(node)
+    for (reason, refused), nodes in filling.items():
+        verb = "copies" if len(nodes) == 1 else "copy"
+        count = counted(sum(node.filling for node in nodes), "more partition")
+        event = f"{joined([node.name for node in nodes])} {verb} {count}{f': {reason}' if reason else ''}"
+        due.append(
+            (now + _UNSCHEDULED_US, Due(WRITABLE, event)) if refused else (now, Due("now", event))
+        )
+    due += _hints_delivered(scene, judged)
+    return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
+
+
+def _network_faults(scene: Scene) -> list[tuple[int, Due]]:
+    """Return forecast entries for injected packet loss and delays. These faults last until an
+    operator stops them.
+    """
+    faults = scene.view.casebook.lives.faults
+    late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_order)
+    lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_order)
+    due: list[Due] = []
+    if lossy:
+        subject = (
+            "packets" if len(lossy) == len(scene.view.nodes) else f"packets of {joined(lossy)}"
+        )
+        hint = " (:lose nothing stops it)" if scene.own and scene.takes_keys else ""
+        due.append(
+            Due(
+                UNTIL_STOPPED[scene.own],
+                f"{subject} are dropped on purpose{hint}",
+                short=f"{subject} are dropped",
+            )
+        )
+    if late:
+        delayed = f"packets from {joined(late)} are delayed"
+        hint = f" (:slow {late[0]} nothing stops it)" if scene.own and scene.takes_keys else ""
+        due.append(Due(UNTIL_STOPPED[scene.own], f"{delayed} on purpose{hint}", short=delayed))
+    return [(0, item) for item in due]
+
+
+_BACK: Final = {"copies-missing": "its replicas are brought up to date"}
+"""The result of restarting a node, by the code of the finding that it resolves."""
+
+
+def _successions(scene: Scene) -> list[tuple[int, Due]]:
+    """Return forecast entries for replacing failed masters. An entry is either a pending election
+    or a restart that an operator must perform.
+    """
+    view, now = scene.view, scene.now
+    if view.observed.rings:  # The replicas of a named ring have no master.
+        return []
+    start = {name: trouble.code for trouble in view.troubles for name in trouble.must_start}
+    table = common_ring(view.nodes, now)
+    result = "its slots are served again, from" if table and table.slots else "it rejoins with"
+    due = [
+        (
+            now + _UNSCHEDULED_US,
+            Due(
+                f"once {name} is back",
+                _BACK.get(code, f"{result} the data on its disk"),
+            ),
+        )
+        for name, code in sorted(start.items())
+        if not any(trouble.outlook and name in trouble.must_start for trouble in view.troubles)
+    ]
+    for incident in view.incidents:
+        promoted = incident.stage("promoted")
+        if (
+            not incident.ended
+            and promoted.began
+            and promoted.open
+            and incident.subject not in start
+        ):
+            due.append((now, Due("now", f"a replica of {incident.subject} is elected")))
+    refused = {n for t in view.troubles if t.code == "queries-refused" for n in t.nodes}
+    due += [
+        (now, Due("once detected", f"a replica of {name} is elected"))
+        for name, node in view.nodes.items()
+        if name in refused.difference(start)
+        and node.process == "gone"
+        and agreement(view, now).state(name) is MemberState.ALIVE
+    ]
+    return due
+
+
+def _beliefs(scene: Scene, judged: Agreement, name: NodeId) -> dict[NodeId, Belief]:
+    """Return the membership state that each live node reports for the node `name`.
+
+    If that node is actually running, only reports that it is suspect or dead are returned, and only
+    until the node refutes them.
+    """
+    beliefs = {
+        n: scene.view.nodes[n].beliefs.get(name) for n in judged.doubts.get(name, judged.observers)
+    }
+    return {n: belief for n, belief in beliefs.items() if belief is not None}
+
+
+def _side_of(judged: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
+    """Return the nodes to which a suspicion will spread.
+
+    In a network split, this is the whole side that contains `accusers`, the nodes that already
+    suspect the member. Otherwise, the result is `accusers`.
+    """
+    return next((side for side in judged.parted if {*accusers} <= {*side}), accusers)
+
+
+def _death_deadlines(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
+    """Forecast when each suspected node will be declared dead. If the node is still running, also
+    name the nodes that will declare it dead.
+    """
+    now = scene.now
+    due: list[tuple[int, Due]] = []
+    accused: dict[tuple[NodeId, ...], list[_Accused]] = {}
+    for name in judged.subjects:
+        beliefs = _beliefs(scene, judged, name).values()
+        suspected = [b for b in beliefs if b.state is MemberState.SUSPECT and b.deadline]
+        if not suspected or any(b.state is MemberState.DEAD for b in beliefs):
+            continue
+        first = min(suspected, key=lambda belief: belief.deadline)
+        if by := judged.doubts.get(name):
+            item = _Accused(name, first.since, first.deadline)
+            accused.setdefault(_side_of(judged, by), []).append(item)
+            continue
+        event = f"{name} is declared dead, unless it responds"
+        timed = _timed(now, first.since, first.deadline, event)
+        due.append((first.deadline, replace(timed, stage="dead", nodes=(name,))))
+    for by, names in accused.items():
+        soonest = min(names, key=lambda item: item.at)
+        verb = "declares" if len(by) == 1 else "declare"
+        answer = "it responds" if len(names) == 1 else "they respond"
+        subject = joined([item.name for item in names])
+        event = f"{joined(by)} {verb} {subject} dead, unless {answer}"
+        timed = _timed(now, soonest.since, soonest.at, event)
+        short, subjects = f"{joined(by)} {verb} {subject} dead", tuple(item.name for item in names)
+        due.append((soonest.at, replace(timed, short=short, stage="dead", nodes=subjects)))
+    return due
+
+
+def _ring_removals(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
+    """Forecast when dead nodes will be removed from the ring. In a network split, each side removes
+    all nodes of the other side together.
+    """
+    config, kind = profile_of(scene), architecture_of(scene.view)
+    if config is None or config.profile == "lesson" or kind in ("single", "primary"):
+        return []  # These architectures have no replicas to rebuild.
+    leaving: dict[tuple[NodeId, ...], list[_Leaving]] = {}
+    """The departing nodes, by the group whose ring they leave."""
+    half_gone = False
+    for name in judged.subjects:
+        beliefs = _beliefs(scene, judged, name)
+        dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
+        if not dead or (name in judged.doubts and not judged.parted):
+            continue  # A node that is running and reachable will refute its death.
+        since = min(dead.values())
+        side = _side_of(judged, tuple(dead))
+        if not any(_sees_majority(scene, judged, observer) for observer in dead):
+            half_gone = True
+            continue
+        copies = _moving(scene, name, side) if kind == "masterless" else 0
+        group = side if judged.parted else (name,)
+        at = since + config.membership.evict_after_us
+        leaving.setdefault(group, []).append(_Leaving(name, since, at, copies))
+    due = [_evicted(scene, judged, whose, gone) for whose, gone in leaving.items()]
+    if half_gone and not judged.parted:
+        due.append(
+            (scene.now + _UNSCHEDULED_US, Due(MOST_BACK, "the missing replicas are rebuilt"))
+        )
+    return due
+
+
+def _sees_majority(scene: Scene, judged: Agreement, observer: NodeId) -> bool:
+    """Return whether a node sees a majority of the cluster, which it needs to remove other nodes
+    from its ring. The rule matches that in `cluster.membership.membership`.
+    """
+    node = scene.view.nodes[observer]
+    members = node.ring.members if node.ring is not None else ()
+    side = next((side for side in judged.parted if observer in side), None)
+    alive = {n for n, belief in node.beliefs.items() if belief.state is MemberState.ALIVE} | {
+        observer
+    }
+    here = [n for n in members if n in alive and (side is None or n in side)]
+    return not members or 2 * len(here) > len(members)
+
+
+def _hints_delivered(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
+    """Forecast when the stored hints will be delivered to their target nodes."""
+    waiting: dict[NodeId, int] = {}
+    across: dict[NodeId, int] = {}
+    for node in scene.view.nodes.values():
+        if not is_live(node, scene.now):
+            continue
+        reached = next((s for s in judged.parted if node.name in s), judged.observers)
+        for depth in node.hints:
+            deliverable = across if judged.parted and depth.target not in reached else waiting
+            deliverable[depth.target] = deliverable.get(depth.target, 0) + depth.count
+    deliverable: dict[NodeId, int] = {}
+    refused: dict[NodeId, int] = {}
+    for name in list(waiting):
+        if judged.doubts.get(name):
+            across[name] = across.get(name, 0) + waiting.pop(name)
+        elif _takes_hints(scene, judged, name):
+            full = refuses_writes(scene.view.nodes[name], scene.now)
+            (refused if full else deliverable)[name] = waiting.pop(name)
+    due = [_hint_destination(scene, judged, target, count) for target, count in waiting.items()]
+    for at, when, counts in (
+        (scene.now, "now", deliverable),
+        (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
+        (scene.now + _UNSCHEDULED_US, WRITABLE, refused),
+    ):
+        if counts:
+            verb = "receives" if len(counts) == 1 else "receive"
+            subject = joined(sorted(counts, key=natural_order))
+            due.append((at, Due(when, f"{subject} {verb} {counted(sum(counts.values()), 'hint')}")))
+    return due
+
+
+def _takes_hints(scene: Scene, judged: Agreement, name: NodeId) -> bool:
+    """Return whether a node is alive and can therefore receive the hints that other nodes have
+    stored for it.
+    """
+    node = scene.view.nodes.get(name)
+    alive = judged.state(name) is MemberState.ALIVE or name in judged.doubts
+    return node is not None and is_live(node, scene.now) and alive
+
+
+def _timed(now: int, since: int, at: int, event: str) -> Due:
+    if at <= now:
+        return Due("any moment now", event, 0.0)
+    return Due(f"in {duration(at - now)}", event, min(1.0, (at - now) / max(1, at - since)))
+
+
+def _hint_destination(
+    scene: Scene, judged: Agreement, target: NodeId, count: int
+) -> tuple[int, Due]:
+    """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
+    now, node, state = scene.now, scene.view.nodes.get(target), judged.state(target)
+    hints = counted(count, "hint")
+    if state in (MemberState.REMOVED, MemberState.LEFT):
+        verb = "goes" if count == 1 else "go"
+        return now, Due("now", f"{hints} for {target} {verb} to the new replicas")
+    user = target if node is not None and node.process == "gone" else None
+    return now + _UNSCHEDULED_US, Due(f"once {target} is back", f"it receives {hints}", user=user)
+
+
+def _moving(scene: Scene, name: NodeId, without: tuple[NodeId, ...]) -> int:
+    """Return how many of a node's replicas will be rebuilt on other nodes after its removal.
+
+    In a network split, `without` lists the nodes on the side that removes the node. If that side
+    has fewer nodes than the replication factor, the result is 0.
+    """
+    ring = common_ring(scene.view.nodes, scene.now)
+    sides = agreement(scene.view, scene.now).parted
+    if ring is None or (sides and len(without) < ring.replicas):
+        return 0
+    if sides and not any(set(without) <= set(side) for side in sides):
+        return 0
+    return replicas_per_member(ring).get(name, 0)
+
+
+def _evicted(
+    scene: Scene, judged: Agreement, whose: tuple[NodeId, ...], gone: list[_Leaving]
+) -> tuple[int, Due]:
+    """Return the forecast for removing a group of dead nodes from the ring. The forecast gives the
+    time and says where their replicas will be rebuilt.
+    """
+    names, at = [item.name for item in gone], min(item.at for item in gone)
+    count = sum(item.copies for item in gone)
+    replicas, one = counted(count, "replica"), len(gone) == 1
+    event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
+    if judged.parted:
+        event = short = f"{event} of {joined(whose)}"
+        if count:
+            event = f"{joined(whose)} take over the {replicas} of {joined(names)}"
+            short = f"the majority side takes over {replicas}"
+    elif count:
+        ring = common_ring(scene.view.nodes, scene.now)
+        members, known = ring.members if ring is not None else (), scene.view.nodes
+        live = [
+            n for n in members if n not in names and n in known and is_live(known[n], scene.now)
+        ]
+        if live:
+            rebuilt = (
+                f"{'its' if one else 'their'} {replicas} {'is' if count == 1 else 'are'} rebuilt"
+            )
+            # In a large cluster, only some of the live nodes receive a replica.
+            targets = joined(live) if len(live) <= 5 else "other nodes"
+            event, short = f"{event}, and {rebuilt} on {targets}", f"{event}, and {rebuilt}"
+    due = _timed(scene.now, min(item.since for item in gone), at, event)
+    return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))
+
+
+# --- Measured claims -----------------------------------------------------------------------------
+
+
+def claims(scene: Scene) -> list[MeasuredClaim]:
+    results = [_durability_claim(scene)]
+    if architecture_of(scene.view) != "masterless":
+        results += [
+            _one_master(scene),
+            _none_discarded(scene),
+        ]  # These come early, in case not all claims fit.
+    results += [
+        _acknowledgement_claim(scene),
+        _agreement_claim(scene),
+        _quorum_claim(scene),
+        _availability_claim(scene),
+    ]
+    if architecture_of(scene.view) == "masterless":
+        results.append(_balance_claim(scene))
+    return [claim for claim in results if claim is not None]
+
+
+def data_claims(scene: Scene) -> list[MeasuredClaim]:
+    """Return the guarantees about client reads and writes, each with its measured result."""
+    results = [
+        _durability_claim(scene),
+        _one_master(scene),
+        _none_discarded(scene),
+        _acknowledgement_claim(scene),
+        _availability_claim(scene),
+    ]
+    return [claim for claim in results if claim is not None]
+
+
+def _durability_claim(scene: Scene) -> MeasuredClaim | None:
+    """Return the result of the last audit, which reads back the acknowledged writes."""
+    load = scene.view.load
+    if load is None or load.unreadable < 0 or not load.audited:
+        return None
+    figure = f"{load.audited - load.unreadable:,} of {load.audited:,} read back"
+    if not load.unreadable:
+        return MeasuredClaim("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
+    brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
+    return MeasuredClaim(
+        "open" if audit_was_early(scene.view) else "no", NO_WRITE_LOST, figure, brief
+    )
+
+
+def _acknowledgement_claim(scene: Scene) -> MeasuredClaim | None:
+    """Report whether all client writes were acknowledged, and how many were not. This differs from
+    the event log, which reports individual attempts.
+    """
+    load = scene.view.load
+    if load is None or not load.acknowledged:
+        return None
+    missed = load.failed + load.maybe
+    result = "unacked" if load.maybe else "failed"
+    return MeasuredClaim(
+        "open" if missed else "yes",
+        f"{counted(load.acknowledged, 'write')} acknowledged",
+        f"{missed:,} {result} after retries",
+        f"{counted(missed, 'write')} {result} after retries",
+    )
+
+
+def _format_share(share: float) -> str:
+    """Format a share as a percentage that is never rounded up to 100."""
+    return "99.9%" if 0.999 < share < 1 else f"{share:.1%}"
+
+
+def _availability_claim(scene: Scene) -> MeasuredClaim | None:
+    """Report the cluster's availability so far. The calculation is the same one that the `compare`
+    command uses for a finished run.
+    """
+    load = scene.view.load
+    if load is None or load.answered < 0:
+        return None
+    share = _format_share(load.answered)
+    text = f"{share} of operations served"
+    refused = low_success_rate(scene.view, scene.now)
+    if refused is not None:
+        recent = (
+            f"{_format_share(refused.answered / refused.tried)} in the last {SPAN_US // SECOND} s"
+        )
+        current = current_share(scene.view)
+        latest = f"now {_format_share(current.answered / current.tried)}" if current else recent
+        return MeasuredClaim("no", text, recent, f"{share} served, {latest}")
+    outage = max(load.outage_us, load.unwritten_us)
+    short = outage <= OUTAGE_BOUND_US
+    only_writes = not short and load.unwritten_us > load.outage_us
+    noun = "write outage" if only_writes else "longest wait" if short else "longest outage"
+    mark: ClaimMark = "yes" if short else "open"
+    if mark == "open" and outage <= scene.view.calm_outage_us:
+        mark = "pending"  # The bound applies to failures, and no failure has caused this outage.
+    brief = f"{share} served, {'max wait' if short else 'outage'} {duration(outage)}"
+    return MeasuredClaim(mark, text, f"{noun} {duration(outage)}", brief)
+
+
+def _one_master(scene: Scene) -> MeasuredClaim | None:
+    """Report whether two nodes ever acted as master at the same time. Return None for architectures
+    that don't elect a master.
+    """
+    kind, reigns = architecture_of(scene.view), scene.view.court.reigns
+    if kind not in ("failover", "majority") or not reigns:
+        return None
+    terms = counted(len({reign.term for reign in reigns}), "term")
+    if kind == "majority":
+        # A deposed master can keep acting until it learns of the new term, but it can't commit.
+        shared = shared_terms(reigns)
+        figure = f"two masters in {counted(len(shared), 'term')}" if shared else f"{terms} checked"
+        brief = figure if shared else f"one master per term ({terms})"
+        return MeasuredClaim("no" if shared else "yes", "No term has two masters", figure, brief)
+    overlap = dual_master_us(reigns, scene.now)
+    figure = f"two masters for {duration(overlap)}" if overlap else f"{terms} checked"
+    brief = figure if overlap else f"one master at a time ({terms})"
+    return MeasuredClaim("no" if overlap else "yes", "One master at a time", figure, brief)
+
+
+def _none_discarded(scene: Scene) -> MeasuredClaim | None:
+    """Report how many acknowledged writes were discarded. Return None unless the architecture is
+    `failover`, the only one that discards such writes.
+    """
+    if architecture_of(scene.view) != "failover":
+        return None
+    count = sum(discard.count for discard in scene.view.court.discards)
+    figure = f"{counted(count, 'write')} discarded"
+    return MeasuredClaim("no" if count else "yes", "No acked write discarded", figure, figure)
+
+
+def _agreement_claim(scene: Scene) -> MeasuredClaim | None:
+    """Report whether the nodes agree on membership. A network split counts as disagreement even
+    before the nodes have detected the split.
+    """
+    judged = agreement(scene.view, scene.now)
+    live, text = len(judged.observers), "Nodes agree on membership"
+    if live < 2:
+        return None
+    if sides := judged.sides or judged.parted:
+        sizes = f": {' | '.join(str(len(side)) for side in sides)}" if len(sides) <= 4 else ""
+        figure = f"split, {len(sides)} sides{sizes}"
+        return MeasuredClaim("no", text, figure, figure)
+    agreeing = live if judged.all else min(judged.agreeing, live)
+    figure = f"{agreeing} of {live} views agree"
+    return MeasuredClaim("yes" if judged.all else "open", text, figure, figure)
+
+
+def _quorum_claim(scene: Scene) -> MeasuredClaim | None:
+    judged = agreement(scene.view, scene.now)
+    counts = partitions_by_replica_count(scene.view.nodes, judged, scene.now)
+    quorum = max((n.read_quorum for n in scene.view.nodes.values()), default=0)
+    if not counts or not quorum or len(counts) <= quorum:
+        return None
+    total, safe = sum(counts), sum(counts[quorum:])
+    figure = f"{safe} of {total} partitions"
+    text = f"Quorum of {quorum} {'on one side' if judged.parted else 'reachable'}"
+    return MeasuredClaim("yes" if safe == total else "no", text, figure, f"quorum for {figure}")
+
+
+def _balance_claim(scene: Scene) -> MeasuredClaim | None:
+    ring = common_ring(scene.view.nodes, scene.now)
+    config = profile_of(scene)
+    if ring is None or config is None or len(ring.members) <= ring.replicas:
+        return None
+    replicas = replicas_per_member(ring).values()
+    mean, most = sum(replicas) / len(replicas), max(replicas)
+    bound = max(config.ring.load_slack, (int(mean * config.ring.load_slack) + 1) / mean)
+    figure = f"largest share {most / sum(replicas):.1%}"
+    text = f"Load within {bound:.2f} × the mean"
+    return MeasuredClaim("yes" if most <= mean * bound + 1e-9 else "no", text, figure, figure)

@@ -1,0 +1,98 @@
+"""Computes the click targets in a line of text.
+
+A node's name leads to that node's screen. A figure leads to the screen that explains the finding
+in which it appears, or to the screen that the caller names.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.findings import Finding, FindingCode
+from cluster.membership.members import NodeId
+from tui.draw.frame import Jump
+from tui.keys import SCREENS
+from tui.names import ScreenName
+from tui.status.health.verdict import FIGURE
+from tui.view.format import NAME, StatusLine
+from tui.view.model import ClusterView
+
+LinkedPart = tuple[int, int, Jump]
+"""The first character of a link, the character after its last, and its target."""
+_CODES: Final[dict[ScreenName, tuple[FindingCode, ...]]] = {
+    "matrix": (
+        "split", "links-missing", "unconnected", "views-differ", "no-master", "leader-changed",
+        "nodes-starting", "nodes-agree", "nodes-answering", "views-agreeing", "news-spreading",
+        "accusations", "links-cut", "split-sides", "split-service", "failure-detection",
+        "master-agreed", "master-leads", "master-missing", "master-changed", "several-masters",
+        "followers",
+    ),
+    "ring": (
+        "owners-disagree", "move-stuck", "copies-missing", "no-spare", "too-few-owners", "slots-moving",
+        "replicas-available", "replicas-reduced", "replica-layout", "no-failure-margin",
+        "partitions-copying", "tables-differ", "node-draining",
+    ),
+    "recovery": (
+        "member-away", "nodes-not-back", "node-failed", "node-dead", "several-failed", "node-replaced",
+        "node-removed", "node-returning", "node-back", "node-recovered", "node-gone-again",
+        "still-gone", "false-alarm", "recovery-progress", "hints-waiting", "audit-early",
+    ),
+    "rooms": (
+        "rooms-well", "rooms-given-up", "rooms-run-twice", "rooms-recovering", "rooms-recovered",
+        "rooms-waiting",
+    ),
+    "events": ("nobody-reports", "facts-missed", "writes-discarded"),
+    "applications": ("application-stopped",),
+}  # fmt: skip
+_SCREEN_OF: Final = {code: screen for screen, codes in _CODES.items() for code in codes}
+
+
+def finding_target(finding: Finding, view: ClusterView) -> Jump:
+    """Return a link to the screen that explains a detected problem. The link selects the first node
+    that the problem involves.
+    """
+    node = next((name for name in finding.nodes if name in view.nodes), None)
+    named = next((screen for screen in SCREENS if screen == finding.link), None)
+    return _target(named or _SCREEN_OF.get(finding.code), node, view)
+
+
+def _target(screen: ScreenName | None, node: NodeId | None, view: ClusterView) -> Jump:
+    if screen is None or (screen == "recovery" and not view.incidents):
+        screen = "home" if node is None else "node"
+    return Jump(screen, node=node)
+
+
+def line_links(
+    line: StatusLine, width: int, view: ClusterView, screen: ScreenName | None = None
+) -> list[LinkedPart]:
+    """Return the clickable parts of a status line that is shortened to `width`. If the line reports
+    no problems, its links lead to `screen`.
+    """
+    text, spans = line.within(width), line.spans_within(width)
+    if not spans:
+        return text_links(text, view, screen)
+    return [
+        link
+        for start, end, finding in spans
+        for link in _links(text[start:end], start, view, finding_target(finding, view))
+    ]
+
+
+def text_links(text: str, view: ClusterView, screen: ScreenName | None) -> list[LinkedPart]:
+    """Return the clickable parts of a text. Numbers link to `screen` and select the first node that
+    the text mentions.
+    """
+    node = next((NodeId(word) for word in NAME.findall(text) if word in view.nodes), None)
+    return _links(text, 0, view, _target(screen, node, view))
+
+
+def _links(text: str, offset: int, view: ClusterView, target: Jump) -> list[LinkedPart]:
+    links = [
+        (offset + word.start(), offset + word.end(), Jump("node", node=NodeId(word[0])))
+        for word in NAME.finditer(text)
+        if word[0] in view.nodes
+    ]
+    links += [
+        (offset + each.start(), offset + each.end(), target) for each in FIGURE.finditer(text)
+    ]
+    return sorted(links, key=lambda link: link[:2])

@@ -1,0 +1,275 @@
+"""The membership matrix as filled tiles: one row per observer, and one column per observed node."""
+
+from __future__ import annotations
+
+from string import ascii_letters
+from typing import Final, NamedTuple
+
+from cluster.membership.members import MemberState, NodeId
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.matrix_groups import paint_grouped_matrix
+from tui.screens.panels.members_table import followed_master
+from tui.screens.panels.parts import paint_master_mark, state_glyph
+from tui.status.health.masters import architecture_of
+from tui.status.state.agreement import Agreement, agreement, differs
+from tui.status.state.coverage import has_left
+from tui.status.state.member_views import matching_views, seen_alive_by
+from tui.status.text.external_systems import engine_info, has_suspect_state
+from tui.view.format import cut_name, listed, short_names
+from tui.view.model import NodeView
+from tui.view.text_width import clip, clip_end, text_width
+
+FIXED_ROWS: Final = 4
+"""Rows of the panel besides the tiles: the border, the column names and the column totals."""
+_TILE_WIDTH_MAX: Final = 20
+_TILE_HEIGHT_MAX: Final = 8
+_NAME_MAX: Final = 16
+_FOLLOWS_WIDTH: Final = 13
+_FILLS: Final = {"alive": ("title", "node.bg"), "suspect": ("badge", "warn"), "dead": ("badge", "bad")}  # fmt: skip
+
+
+class _Tile(NamedTuple):
+    labels: tuple[str, ...]
+    """Variants of the label, longest first."""
+    role: str
+    fill: str = ""
+    incarnation: int = 0
+    differs: bool = False
+
+
+class _Grid(NamedTuple):
+    """The geometry of the matrix. `step_x` and `step_y` include the gap between tiles."""
+
+    left: int
+    tiles_x: int
+    top: int
+    step_x: int
+    step_y: int
+    tile_width: int
+    follows_x: int
+    """0 if the cluster has no masters."""
+    right: int
+    roomy: bool
+
+
+def node_labels(scene: Scene, width: int) -> dict[str, str]:
+    """Return a label of at most `width` characters for each node. A long name is shortened to the
+    part that distinguishes it from the other names.
+    """
+    names = list(scene.view.nodes)
+    hostless = {name.partition("@")[0] for name in names}
+    if len(hostless) == len(names):
+        width = min(width, max(map(text_width, hostless), default=width))
+    short = short_names(names, width)
+    if width <= 3 and (not short or any("…" in label for label in short.values())):
+        return {
+            name: clip_end(name.partition("@")[0].lstrip(ascii_letters), width) or clip(name, width)
+            for name in names
+        }
+    return short or {name: cut_name(name, width) for name in names}
+
+
+def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the matrix. If a tile for each pair of nodes doesn't fit, neighbouring nodes share cells."""
+    judged = agreement(scene.view, scene.now)
+    grid = _grid(scene, box.inset(2, 1))
+    status, role = _status(scene, judged)
+    inner = paint_panel(
+        frame,
+        box,
+        "Membership views",
+        subtitle="each row is one node's view" if grid is not None else "",
+        status=status,
+        status_role=role,
+        legend=_legend(scene, judged, tiled=grid is not None),
+    )
+    if grid is None:
+        paint_grouped_matrix(frame, scene, inner, judged)
+        return
+    _paint_headings(frame, scene, grid)
+    labels = node_labels(scene, grid.tiles_x - grid.left - (3 if grid.follows_x else 1))
+    for row, node in enumerate(scene.view.nodes.values()):
+        y = grid.top + 1 + row * grid.step_y
+        _paint_row(frame, scene, grid, y, node, labels[node.name], judged)
+        frame.hit(inner.x, y, inner.width, grid.step_y, node.name)
+    _paint_totals(frame, scene, grid, judged)
+
+
+def _grid(scene: Scene, box: Box) -> _Grid | None:
+    count = len(scene.view.nodes)
+    if not count or box.height - 2 < count:
+        return None
+    follows = _FOLLOWS_WIDTH if architecture_of(scene.view) != "masterless" else 0
+    roomy = box.width - follows >= 24 + 5 * count
+    longest = min(max(map(text_width, scene.view.nodes)), _NAME_MAX if box.width >= 100 else 8)
+    label = max(longest + (3 if follows else 1), 11 if roomy else 6)
+    figures = follows + (11 if roomy else 7)
+    step_x = min(_TILE_WIDTH_MAX, (box.width - label - figures) // count)
+    if step_x < 2:
+        return None
+    step_y = max(1, min(_TILE_HEIGHT_MAX, (box.height - 2) // count, step_x // 2))
+    width = label + count * step_x + figures
+    left = box.x + (box.width - width) // 2
+    top = box.y + (box.height - 2 - count * step_y) // 2
+    tile_width = step_x - (2 if step_x >= 11 else 1)
+    follows_x = left + label + count * step_x if follows else 0
+    return _Grid(
+        left, left + label, top, step_x, step_y, tile_width, follows_x, left + width, roomy
+    )
+
+
+def _status(scene: Scene, judged: Agreement) -> tuple[list[str], str]:
+    if judged.sides:
+        sides = " | ".join(listed(side, 4) for side in judged.sides)
+        return [f"split: {sides}", f"split: {len(judged.sides)} sides", "split"], "bad"
+    count = len(judged.observers)
+    if count < 2:
+        return (["only one view"], "muted") if count else (["no node reports"], "warn")
+    largest = 1 + max(matching_views(scene.view, judged).values())
+    if largest == count:
+        return [f"{SETS[scene.glyphs].yes} all {count} views agree"], "good"
+    return [f"{largest} of {count} views agree" if largest > 1 else "all views differ"], "warn"
+
+
+def _legend(scene: Scene, judged: Agreement, *, tiled: bool) -> list[StyledText]:
+    """Return the legend of the membership matrix. The legend always explains the system's
+    main states. Other symbols are explained only if they appear.
+    """
+    glyphs, nodes = SETS[scene.glyphs], scene.view.nodes
+    entries = [
+        (glyphs.alive, "alive", "alive"),
+        (glyphs.suspect, "suspect", "suspect"),
+        (glyphs.dead, "dead", "dead"),
+    ]
+    beliefs = (belief for name in judged.observers for belief in nodes[name].beliefs.values())
+    if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
+        del entries[1]
+    if any(s.dissent for name in judged.observers for s in judged.seen_by(name).values()):
+        reference = "its side" if judged.parted else "majority"
+        entries.append((glyphs.differs, "warn", f"differs from {reference}"))
+    if tiled and len(judged.observers) < len(nodes):
+        entries.append((glyphs.silent, "faint", "no report"))
+    rows = [nodes[name].beliefs for name in judged.observers]
+    if any(len(row) < len(nodes) - 1 for row in rows):
+        entries.append((glyphs.joining, "joining", "unknown"))
+    if any(judged.state(name) is MemberState.LEFT for name in nodes):
+        entries.append((glyphs.left, "muted", "left"))
+    counts = tiled and engine_info(scene.view) is None
+    if counts and any(belief.incarnation for row in rows for belief in row.values()):
+        entries.append(("#", "", "incarnation"))
+    return [[(symbol, role), (f" {word}", "muted")] for symbol, role, word in entries]
+
+
+def _paint_centred(
+    frame: Frame, grid: _Grid, column: int, y: int, text: str, role: str, *, bold: bool = False
+) -> None:
+    x = grid.tiles_x + column * grid.step_x + (grid.tile_width - text_width(text)) // 2
+    frame.text(x, y, text, role, bold=bold)
+
+
+def _paint_headings(frame: Frame, scene: Scene, grid: _Grid) -> None:
+    frame.text(grid.left, grid.top, "view of" if grid.roomy else "view", "muted")
+    labels = node_labels(scene, grid.step_x - 1)
+    for column, name in enumerate(scene.view.nodes):
+        role = "selection" if name == scene.selected else "title"
+        _paint_centred(frame, grid, column, grid.top, labels[name], role, bold=True)
+    if grid.follows_x:
+        frame.text(grid.follows_x, grid.top, "follows", "muted")
+    frame.right(grid.right, grid.top, "agrees with" if grid.roomy else "agrees", "muted")
+
+
+def _paint_row(
+    frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, label: str, judged: Agreement
+) -> None:
+    middle = y + (grid.step_y - 1) // 2
+    reporting, selected = node.name in judged.observers, node.name == scene.selected
+    x = grid.left + (2 if grid.follows_x else 0)
+    if selected:
+        frame.text(grid.left - 1, middle, SETS[scene.glyphs].here, "selection", bold=True)
+    role = "selection" if selected else "title" if reporting else "faint"
+    frame.text(x, middle, label, role, bold=True)
+    if grid.follows_x:
+        paint_master_mark(frame, scene, grid.left, middle, node)
+        master, role = followed_master(scene, node)
+        frame.text(grid.follows_x, middle, fit(master, _FOLLOWS_WIDTH), role)
+    for column, other in enumerate(scene.view.nodes):
+        tile = _tile(scene, node, other, judged)
+        _paint_tile(frame, scene, grid, grid.tiles_x + column * grid.step_x, y, tile)
+    others = len(judged.observers) - 1
+    if reporting and others:
+        matching = matching_views(scene.view, judged)[node.name]
+        text = f"{matching} of {others}" if grid.roomy else f"{matching}/{others}"
+        frame.right(grid.right, middle, text, "" if matching == others else "warn")
+    elif reporting:
+        frame.right(grid.right, middle, "–", "faint")
+    else:
+        process = {"gone": "down", "paused": "paused"}.get(node.process, "silent")
+        frame.right(grid.right, middle, "left" if has_left(node, judged) else process, "faint")
+
+
+def _tile(scene: Scene, node: NodeView, other: NodeId, judged: Agreement) -> _Tile:
+    glyphs = SETS[scene.glyphs]
+    if other == node.name:
+        return _Tile(("self", glyphs.left), "faint")
+    if node.name not in judged.observers:
+        symbol = glyphs.left if has_left(node, judged) else glyphs.silent
+        return _Tile((symbol,), "faint", "bar.bg")
+    odd = differs(node, judged.seen_by(node.name)[other])
+    belief = node.beliefs.get(other)
+    if belief is None:
+        return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)
+    symbol, role = state_glyph(glyphs, belief.state)
+    # Without colour, all fills look alike, so only the problems are filled.
+    plain = role not in _FILLS or (role == "alive" and not scene.colour)
+    role, fill = (role, "bar.bg") if plain else _FILLS[role]
+    incarnation = belief.incarnation if engine_info(scene.view) is None else 0
+    word = belief.state.name.lower()
+    return _Tile((f"{symbol} {word}", symbol), role, fill, incarnation, odd)
+
+
+def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _Tile) -> None:
+    """Draw a tile with its label in the middle. Half blocks leave a gap between the rows."""
+    width, rows = grid.tile_width, grid.step_y
+    middle = y + (rows - 1) // 2
+    reach = max(0, rows - 2) // 2
+    if tile.fill:
+        for row in range(middle - reach, middle + reach + 1):
+            frame.text(x, row, " " * width, bg=tile.fill)
+        if scene.colour and scene.glyphs != "ascii" and (rows == 2 or (rows > 1 and rows % 2)):
+            frame.text(x, middle + reach + 1, "▀" * width, tile.fill)
+            if rows > 2:
+                frame.text(x, y, "▄" * width, tile.fill)
+    labels = tile.labels
+    if tile.incarnation:
+        number = f"#{tile.incarnation}"
+        if reach and len(number) <= width:
+            frame.text(x + (width - len(number)) // 2, middle + 1, number, tile.role, bg=tile.fill)
+        else:
+            labels = (*(f"{label} {number}" for label in labels), labels[-1] + number, labels[-1])
+    label = first_fitting(labels, width)
+    bold = tile.role in ("title", "badge")
+    frame.text(x + (width - len(label)) // 2, middle, label, tile.role, bg=tile.fill, bold=bold)
+    if tile.differs:
+        frame.text(x - 1, middle, SETS[scene.glyphs].differs, "warn", bold=True)
+
+
+def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, judged: Agreement) -> None:
+    """Draw the totals row of the membership matrix. Each total is the number of nodes that consider
+    the column's node alive. The row is omitted if the numbers don't fit.
+    """
+    y = grid.top + 1 + len(scene.view.nodes) * grid.step_y
+    digits = len(str(len(judged.observers)))
+    if digits >= grid.step_x or len(scene.view.nodes) < 2:
+        return
+    frame.text(grid.left, y, "seen alive" if grid.roomy else "alive", "muted")
+    for column, name in enumerate(scene.view.nodes):
+        alive, others = seen_alive_by(scene.view, judged, name)
+        text = first_fitting(
+            [f"{alive} of {others}", f"{alive}/{others}", f"{alive}"], grid.tile_width
+        )
+        role = "muted" if alive == others else "warn" if alive else "bad"
+        _paint_centred(frame, grid, column, y, text if others else "–", role, bold=alive < others)

@@ -1,0 +1,402 @@
+"""The table of the Membership panel: one row per node.
+
+    node  state    1 2 3 4 5  replicas  hints  ops/s
+    n3    ✕ dead   ✕ ✕ · ✕ ✕        35      –  ▂▂▂▃▂▂       –
+
+The numbered columns show the row's node as each other node sees it. The other columns are added in
+order of importance while they fit, and only if the cluster reports their figure. The remaining width
+shows a history (operations, or who acted as master) or the details that an external system reports.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import lru_cache, partial
+from typing import Final, NamedTuple
+
+from cluster.membership.members import UNKNOWN_ADDRESS, NodeId
+from tui.draw.axis import TimeAxis
+from tui.draw.frame import Frame, Ink, Jump, StyledText, ink_at, ink_index
+from tui.draw.panel import Box, first_fitting
+from tui.draw.sparkline import paint_spark, spark
+from tui.glyphs import SETS
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.panels.parts import paint_master_mark, state_glyph
+from tui.status.details.detail_labels import display_label
+from tui.status.health.masters import architecture_of, master_label_of
+from tui.status.state.agreement import Agreement, agreement, is_live, watched
+from tui.status.state.coverage import (
+    NodeState,
+    common_ring,
+    has_left,
+    replicas_per_member,
+    state_of,
+)
+from tui.status.text.external_systems import engine_info, reports
+from tui.view.format import age, short_names, short_number
+from tui.view.model import NodeView
+from tui.view.series import common_scale, mean, node_series, operations, recent, slowest_us
+from tui.view.text_width import clip_end, text_width
+
+LATE_US: Final = 1_500_000
+"""Time without a message from a node after which the delay is highlighted."""
+_GAP: Final = 2
+_LAST_NUMBER: Final = re.compile(r"\d+(?=\D*$)")
+_HISTORY_MIN: Final = 11
+"""Columns that are reserved for the history before optional figures are added."""
+_DETAILS_MIN: Final = 30
+_SPANS_S: Final = (60, 45, 30, 20, 15, 10, 5, 3, 2)
+"""Time spans of a history. The longest one that the data fills is used."""
+_ELECTED: Final = ("single", "failover", "majority")
+"""Architectures in which one node at a time should be the master of all keys."""
+
+
+class Members(NamedTuple):
+    """The values that all rows of the panel are computed from."""
+
+    scene: Scene
+    judged: Agreement
+    states: dict[NodeId, NodeState]
+    replicas: dict[NodeId, int]
+    """The number of partition replicas per node. Empty if the cluster has no meaningful ring."""
+    labels: dict[NodeId, str]
+    """The name of each node, shortened to fit."""
+    name_width: int
+    has_masters: bool
+
+
+def summarize_members(scene: Scene, name_width: int) -> Members:
+    view, judged = scene.view, agreement(scene.view, scene.now)
+    states = {name: state_of(node, judged, scene.now) for name, node in view.nodes.items()}
+    ring = common_ring(view.nodes, scene.now)
+    partitioned = ring is not None and ring.partitions > 1 and architecture_of(view) not in _ELECTED
+    short = short_names(view.nodes, name_width)
+    labels = {name: short.get(name) or _elide(name, name_width) for name in view.nodes}
+    replicas = replicas_per_member(ring) if ring and partitioned else {}
+    has_masters = architecture_of(view) != "masterless" or any(
+        node.rule.leads or node.rule.master for node in view.nodes.values()
+    )
+    longest = max(map(text_width, labels.values()), default=0)
+    return Members(scene, judged, states, replicas, labels, longest, has_masters)
+
+
+def _elide(name: str, width: int) -> str:
+    return name if text_width(name) <= width else f"…{clip_end(name, width - 1)}"
+
+
+def followed_master(scene: Scene, node: NodeView) -> tuple[str, str]:
+    """Return a table cell that names a node's current master and election term. The result is the
+    text and its colour role.
+    """
+    text = master_label_of(node)
+    if not is_live(node, scene.now):
+        return "–" if node.process == "gone" else text, "faint"
+    return text, "crown" if node.rule.leads else "" if node.rule.master else "bad"
+
+
+def state_label(members: Members, name: NodeId) -> StyledText:
+    state = members.states[name]
+    role = "muted" if state.well else state.role
+    return [(state.glyph(members.scene.glyphs), state.role), (f" {state.said}", role)]
+
+
+def hint_count(node: NodeView) -> int:
+    return sum(depth.count for depth in node.hints)
+
+
+def paint_row_background(frame: Frame, members: Members, name: NodeId, row: Box) -> None:
+    """Tint the row of a failed or selected node, and make it a click target."""
+    role = members.states[name].role
+    selected = name == members.scene.selected
+    tint = {"dead": "bad.bg", "suspect": "warn.bg"}.get(role, "selected.bg" if selected else "")
+    if tint and 0 <= row.y < frame.height:
+        inks = frame.inks[row.y]
+        for x in range(max(0, row.x), min(row.right, frame.width)):
+            ink = ink_at(inks[x])
+            if not ink.bg:
+                front = "muted" if ink.fg == "faint" else ink.fg
+                inks[x] = ink_index(Ink(front, tint, ink.bold, ink.mark))
+    frame.hit(*row, name)
+
+
+def paint_name(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> None:
+    if name == members.scene.selected:
+        frame.text(x - 1, y, SETS[members.scene.glyphs].here, "selection", bold=True)
+        frame.text(x, y, members.labels[name], "badge", bg="selection", bold=True)
+    else:
+        frame.text(x, y, members.labels[name], "title", bold=True)
+
+
+# --- columns --------------------------------------------------------------------------------------
+
+
+class _Column(NamedTuple):
+    title: str
+    cell: Callable[[Members, NodeView], StyledText]
+    link: ScreenName | None = None
+    align_right: bool = True
+
+
+@lru_cache(maxsize=8)
+def _observer_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, ...]:
+    """Return a heading of at most three columns for each node's view.
+
+    If `named` is true, a heading is the node's short name if all names have one. Otherwise it is
+    the number in the node's name or, if the names have no distinct numbers, the node's position.
+    """
+    short = short_names(names, 3) if named else {}
+    if short and all("…" not in label for label in short.values()):
+        return tuple(short.values())
+    digits = [_LAST_NUMBER.search(name.partition("@")[0]) for name in names]
+    for length in (1, 2, 3):
+        numbers = tuple(match.group()[-length:] for match in digits if match)
+        if len({*numbers}) == len(names):
+            return numbers
+    return tuple(str((index + 1) % 10) for index in range(len(names)))
+
+
+def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeView) -> StyledText:
+    glyphs, judged = SETS[members.scene.glyphs], members.judged
+    marks: StyledText = [(indent, "")] if indent else []
+    for heading, (name, observer) in zip(headings, members.scene.view.nodes.items(), strict=True):
+        belief = observer.beliefs.get(node.name)
+        if name == node.name or has_left(observer, judged):
+            mark = "·", "faint"
+        elif name not in judged.observers:
+            mark = "–", "faint"
+        elif belief is None:
+            mark = glyphs.joining, "joining"
+        else:
+            mark = state_glyph(glyphs, belief.state)
+        marks += [(mark[0].rjust(len(heading)), mark[1]), (" ", "")]
+    return marks[:-1]
+
+
+def _trusted_by(members: Members, node: NodeView) -> StyledText:
+    subject = members.judged.subjects[node.name]
+    text = f"{subject.observers - subject.accusers} of {subject.observers}"
+    if not subject.observers or has_left(node, members.judged):
+        return [("–", "faint")]
+    return [(text, "suspect" if subject.accusers else "")]
+
+
+def _master(members: Members, node: NodeView) -> StyledText:
+    return [followed_master(members.scene, node)]
+
+
+def _replicas(members: Members, node: NodeView) -> StyledText:
+    state = members.states[node.name]
+    return [(f"{members.replicas.get(node.name, 0):,}", "" if state.well else state.role)]
+
+
+def _reported(value: Callable[[NodeView], int], role: str) -> Callable[..., StyledText]:
+    """Return a function that formats a node's reported count as a table cell. A count above zero
+    gets the colour `role`.
+    """
+
+    def cell(members: Members, node: NodeView) -> StyledText:
+        if not is_live(node, members.scene.now):
+            return [("–", "faint")]
+        count = value(node)
+        return [
+            (f"{count:,}" if count < 100_000 else short_number(count), role if count else "faint")
+        ]
+
+    return cell
+
+
+def _last_heard(members: Members, node: NodeView) -> StyledText:
+    view, now = members.scene.view, members.scene.now
+    heard = [view.nodes[name].heard.get(node.name, 0) for name in members.judged.observers]
+    last = node.reported_at if len(view.nodes) == 1 else max(heard, default=0)
+    # The nodes of an external system can contact each other much less often.
+    late = last and now - last > LATE_US and engine_info(view) is None
+    return [(age(now - last) if last else "–", "warn" if late else "")]
+
+
+def _p99(members: Members, node: NodeView) -> StyledText:
+    samples = recent(node, members.scene.now) if is_live(node, members.scene.now) else []
+    slowest = max(map(slowest_us, samples), default=0)
+    return [(short_number(slowest / 1000), "")] if slowest else [("–", "faint")]
+
+
+def _columns(members: Members, width: int) -> Iterator[_Column]:
+    """Yield the columns that apply to this cluster, the most important first."""
+    view = members.scene.view
+    count, kind = len(view.nodes), architecture_of(view)
+    is_external, room = engine_info(view) is not None, max(14, width // 3)
+    headings = _observer_headings(tuple(view.nodes), named=is_external) if count <= room else ()
+    if count > 1 and headings and len(title := " ".join(headings)) < room:
+        lead = "seen by " * is_external
+        yield _Column(lead + title, partial(_views, headings, " " * len(lead)), "matrix", False)
+    elif count > 1:
+        yield _Column("seen alive by", _trusted_by, "matrix")
+    if members.has_masters:
+        yield _Column("master", _master, None, False)
+    if members.replicas and engine_info(view) is None:
+        yield _Column("replicas", _replicas, "ring")
+    if reports(view, "hints") and kind == "masterless":
+        yield _Column("hints", _reported(hint_count, "warn"), "node")
+    if reports(view, "hints") and kind == "primary":
+        yield _Column("queue", _reported(lambda node: node.queue, "warn"), "node")
+    if reports(view, "keys"):
+        yield _Column("   keys", _reported(lambda node: node.keys, ""))
+    if reports(view, "heard"):
+        yield _Column("last heard", _last_heard)
+    if reports(view, "latencies"):
+        yield _Column("p99 ms", _p99)
+
+
+def _width_of(text: StyledText) -> int:
+    return sum(text_width(part) for part, _ in text)
+
+
+def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
+    """Draw a header and one row for each of the given nodes."""
+    scene = members.scene
+    nodes = [scene.view.nodes[name] for name in names]
+    x = box.x + max(4, members.name_width + 2 * members.has_masters) + _GAP
+    frame.text(box.x, box.y, "node", "faint")
+    frame.text(x, box.y, "state", "faint")
+    for y, node in enumerate(nodes, box.y + 1):
+        paint_name(frame, members, node.name, box.x, y)
+        paint_master_mark(frame, scene, box.x + members.name_width + 1, y, node)
+        frame.runs(x, y, state_label(members, node.name))
+    x += (
+        max(
+            9 if engine_info(scene.view) is None else 0,
+            *(_width_of(state_label(members, name)) for name in names),
+        )
+        + 1
+    )
+    reserved = _HISTORY_MIN if engine_info(scene.view) is None else _DETAILS_MIN
+    for index, column in enumerate(_columns(members, box.width)):
+        cells = [column.cell(members, node) for node in nodes]
+        width = max(len(column.title), *map(_width_of, cells))
+        if x + width + (_GAP + reserved if index else 0) > box.right:
+            continue
+        _paint_column(frame, column, cells, names, Box(x, box.y, width, box.height))
+        x += width + _GAP
+    paint_history(frame, members, Box(x, box.y + 1, box.right - x, len(nodes)), nodes, box.y)
+    for y, name in enumerate(names, box.y + 1):
+        paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
+
+
+def _paint_column(
+    frame: Frame, column: _Column, cells: list[StyledText], names: Sequence[NodeId], box: Box
+) -> None:
+    frame.text(
+        box.right - len(column.title) if column.align_right else box.x, box.y, column.title, "faint"
+    )
+    for y, (name, cell) in enumerate(zip(names, cells, strict=True), box.y + 1):
+        x = box.right - _width_of(cell) if column.align_right else box.x
+        frame.runs(x, y, cell)
+        if column.link is not None:
+            frame.hit(x, y, _width_of(cell), 1, Jump(column.link, name))
+
+
+# --- the remaining width --------------------------------------------------------------------------
+
+
+def paint_history(
+    frame: Frame, members: Members, box: Box, nodes: Sequence[NodeView], title_row: int | None
+) -> None:
+    """Draw each node's recent history or details in the remaining width of its row. `title_row` is
+    None if the table has no header.
+    """
+    scene = members.scene
+    engine = engine_info(scene.view)
+    span_s = _history_span_s(scene)
+    if engine is not None:
+        titles = (f"reported by {engine.engine}", "details")
+        for y, node in enumerate(nodes, box.y):
+            frame.text(box.x, y, _fitting_details(scene, node, box.width), "muted")
+    elif architecture_of(scene.view) in _ELECTED:
+        titles = (f"acted as master, last {span_s} s", "acted as master", "as master")
+        _paint_terms(frame, scene, box, nodes, span_s * 1_000_000)
+    else:
+        titles = (f"ops/s, last {span_s} s", "ops/s")
+        unit = "/s" if title_row is None else ""
+        _paint_operations(frame, scene, box, nodes, span_s * 1_000_000, unit)
+    if title_row is not None:
+        frame.text(box.x, title_row, first_fitting(titles, box.width), "faint")
+
+
+def _history_span_s(scene: Scene) -> int:
+    first = min((n.samples[0].at for n in scene.view.nodes.values() if n.samples), default=0)
+    return next((span for span in _SPANS_S if scene.now - first >= span * 1_000_000), 1)
+
+
+def _rate(scene: Scene, node: NodeView) -> str:
+    samples = recent(node, scene.now) if is_live(node, scene.now) else []
+    return short_number(mean([operations(sample) for sample in samples])) if samples else ""
+
+
+def _paint_operations(
+    frame: Frame, scene: Scene, box: Box, nodes: Sequence[NodeView], span_us: int, unit: str
+) -> None:
+    """Draw a sparkline and the current rate for each node. The sparklines share one scale."""
+    rates = [_rate(scene, node) for node in nodes]
+    rate_width = max(3, *map(len, rates)) + len(unit)
+    if box.width < rate_width:
+        return
+    columns = box.width - rate_width - 1
+    histories = [node_series(node, scene.now, columns, operations, span_us) for node in nodes]
+    top = common_scale(histories)
+    for y, (node, rate, history) in enumerate(zip(nodes, rates, histories, strict=True), box.y):
+        if not watched(scene.view, node.name):
+            frame.text(box.x, y, first_fitting(("not sampled",), box.width), "faint")
+            continue
+        paint_spark(
+            frame, (box.x, y), spark(history, 1.5 * top, scene.glyphs), "band", scene.glyphs
+        )
+        frame.right(box.right, y, f"{rate}{unit}" if rate else "–", "" if rate else "faint")
+
+
+def _paint_terms(
+    frame: Frame, scene: Scene, box: Box, nodes: Sequence[NodeView], span_us: int
+) -> None:
+    """Draw when each node acted as master. Periods with two simultaneous masters are drawn as full
+    blocks.
+    """
+    if box.width < 4:
+        return
+    start = scene.now - span_us
+    axis = TimeAxis(0, box.width, start, span_us)
+    columns: dict[NodeId, set[int]] = {}
+    for term in scene.view.court.reigns:
+        end = term.ended or scene.now
+        if end > start:
+            covered = range(axis.column(term.began), axis.column(end) + 1)
+            columns.setdefault(term.node, set()).update(covered)
+    glyphs = SETS[scene.glyphs]
+    full = "#" if scene.glyphs == "ascii" else "█"
+    for y, node in enumerate(nodes, box.y):
+        frame.text(box.x, y, "·" * box.width, "rule")
+        for column in columns.get(node.name, ()):
+            shared = sum(column in others for others in columns.values()) > 1
+            shape, role = (full, "bad") if shared else (glyphs.bar, "crown")
+            frame.text(box.x + column, y, shape, role, bold=True)
+
+
+def node_details(scene: Scene, node: NodeView) -> list[str]:
+    """Return the tags and figures that a node of an external system reports."""
+    details = [f"{key}={value}" for key, value in node.tags.items()]
+    if is_live(node, scene.now):
+        details += [f"{display_label(label)} {value}" for label, value in node.extras]
+        if reports(scene.view, "operations") and (rate := _rate(scene, node)):
+            details.append(f"{rate} ops/s")
+    if node.gossip not in ("", UNKNOWN_ADDRESS) and (
+        node.telling is None or not node.telling.tells
+    ):
+        details.append(node.gossip)
+    return details
+
+
+def _fitting_details(scene: Scene, node: NodeView, width: int) -> str:
+    text = ""
+    for detail in node_details(scene, node):
+        text = first_fitting((f"{text}  {detail}" if text else detail, text), width)
+    return text

@@ -1,0 +1,66 @@
+"""The Roles panel, which takes the place of ownership figures in a cluster without a ring."""
+
+from __future__ import annotations
+
+from cluster.membership.members import MemberState, NodeId
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.scene import Scene
+from tui.screens.panels.ring_state import (
+    has_masters,
+    master_word,
+    node_labels,
+    ring_state,
+    rows_to_show,
+)
+from tui.status.state.agreement import is_live
+from tui.view.format import counted, joined
+
+
+def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw one row per node that shows which master the node follows. In a cluster without masters,
+    the row shows the peers that the node sees.
+    """
+    state, led = ring_state(scene), has_masters(scene)
+    title = "Roles" if led else "Links"
+    inner = paint_panel(frame, box, title, subtitle="as each node reports them")
+    names = rows_to_show(scene, list(state.states), inner.height, ())
+    labels = node_labels(tuple(state.states), max(5, inner.width // 3))
+    label_width = max((len(labels[name]) for name in names), default=0)
+    word_width = max((len(state.states[name].said) for name in names), default=0)
+    if label_width + word_width + 4 > inner.width:
+        return
+    for y, name in enumerate(names, start=inner.y):
+        node_state, selected = state.states[name], name == scene.selected
+        text_role, fill = ("badge", "selection") if selected else ("title", "")
+        frame.text(inner.x, y, labels[name], text_role, bg=fill, bold=True)
+        x = inner.x + label_width + 2
+        frame.text(x, y, f"{node_state.glyph(scene.glyphs)} {node_state.said}", node_state.role)
+        x += word_width + 4
+        variants, role = _role(scene, name, labels) if led else _peers(scene, name, labels)
+        frame.text(x, y, first_fitting(variants, inner.right - x), role)
+        frame.hit(inner.x, y, inner.width, 1, name)
+    if len(names) < min(len(state.states), inner.height):
+        more = counted(len(state.states) - len(names), "more node")
+        frame.text(inner.x, inner.y + len(names), first_fitting([more], inner.width), "faint")
+
+
+def _role(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str], str]:
+    node, word = scene.view.nodes.get(name), master_word(scene)
+    if node is None or not is_live(node, scene.now):
+        return ["not reporting"], "faint"
+    rule = node.rule
+    if not rule.leads and not rule.master:
+        return [f"has no {word}", f"no {word}"], "bad"
+    text = word if rule.leads else f"follows {labels.get(rule.master, rule.master)}"
+    return [f"{text}, term {rule.term}" if rule.term else text, text], "title" if rule.leads else ""
+
+
+def _peers(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str], str]:
+    node = scene.view.nodes.get(name)
+    if node is None or not is_live(node, scene.now):
+        return ["not reporting"], "faint"
+    beliefs = {peer: b.state for peer, b in node.beliefs.items() if b.state is not MemberState.LEFT}
+    lost = [NodeId(labels.get(p, p)) for p, state in beliefs.items() if state > MemberState.ALIVE]
+    text = f"sees {len(beliefs) - len(lost)} of {counted(len(beliefs), 'peer')}"
+    return ([f"{text}, not {joined(lost)}", text], "warn") if lost else ([text], "")

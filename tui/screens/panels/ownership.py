@@ -1,0 +1,242 @@
+"""The Ownership table: one row per node and one column per partition.
+
+The table never samples. If there are more partitions than columns, each column covers a run of
+partitions, and its mark says whether the node has a replica of all of them or only of some.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId
+from cluster.snapshot import RingTable
+from tui.draw.cluster_drawing import KEY_MARK
+from tui.draw.frame import Frame
+from tui.draw.node_box import Condition
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS, GlyphSet
+from tui.scene import Scene
+from tui.screens.panels.node_roles import paint_roles_panel
+from tui.screens.panels.ring_state import (
+    RingState,
+    key_location,
+    node_labels,
+    ring_state,
+    rows_to_show,
+)
+from tui.status.state.placement import Location, partitions_by_node, partitions_led
+from tui.view.format import counted
+from tui.view.text_width import text_width
+
+_ROLES: Final[dict[Condition, str]] = {
+    "up": "band",
+    "joining": "joining",
+    "doubtful": "warn",
+    "down": "bad",
+}
+_LABEL_MAX: Final = 10
+_PARTIAL: Final = "▒"
+
+
+class _Row(NamedTuple):
+    name: NodeId
+    label: str
+    condition: Condition
+    selected: bool
+    owned: frozenset[int]
+    copied: frozenset[int]
+    """The owned partitions whose master is another node."""
+    filling: frozenset[int]
+
+
+class _Grid(NamedTuple):
+    """The mapping of partitions to columns."""
+
+    partitions: int
+    slots: int
+    left: int
+    per_column: int
+    cells: int
+    """Width of one column."""
+
+    @property
+    def columns(self) -> int:
+        return -(-self.partitions // self.per_column)
+
+    @property
+    def right(self) -> int:
+        return self.left + self.columns * self.cells
+
+    def x(self, partition: int) -> int:
+        return self.left + partition // self.per_column * self.cells
+
+
+def ownership_size(scene: Scene) -> tuple[int, int]:
+    """Return the width and height of a panel that shows every partition and every node."""
+    state = ring_state(scene)
+    if state.table is None:
+        return 0, len(state.states) + 3
+    labels = node_labels(state.table.members, _LABEL_MAX)
+    width = max(map(text_width, labels.values()), default=0) + state.table.partitions + 4
+    return width, len(state.table.members) + 3
+
+
+def paint_ownership_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the Ownership table, or the role of each node if the cluster has no partitions."""
+    paint_ownership(frame, scene, box, key_location(scene))
+
+
+def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | None) -> None:
+    """Draw the Ownership panel with the column of one partition highlighted."""
+    state = ring_state(scene)
+    ring = state.table
+    if ring is None:
+        paint_roles_panel(frame, scene, box)
+        return
+    labels = node_labels(ring.members, _LABEL_MAX)
+    left = max(map(text_width, labels.values()), default=0) + 1
+    width, height = box.width - 3, box.height - 2  # The table also uses the right margin.
+    room = max(1, width - left)
+    cells = 2 if room >= 2 * ring.partitions + 4 else 1
+    grid = _Grid(ring.partitions, ring.slots, left, -(-ring.partitions // room), cells)
+    unit = counted(grid.per_column, "partition")
+    if ring.slots:
+        unit = counted(grid.per_column * ring.slots // ring.partitions, "slot")
+    paint_panel(
+        frame,
+        box,
+        "Ownership",
+        subtitle="the ring, unrolled" if state.has_ring else "",
+        status=[f"one column = {unit}", f"{unit} each"],
+        legend=_legend(scene, ring, grid),
+    )
+    if height < 2 or room < 8 or min(box.x, box.y) < 0:
+        return
+    members = [name for name in state.states if name in labels]
+    names = rows_to_show(scene, members, height - 1, marked.replicas if marked else ())
+    rows = tuple(_row(scene, state, ring, name, labels[name]) for name in names)
+    notes = _notes(ring, grid, len(members) - len(names))
+    partition = marked.partition if marked else None
+    table = _draw_table(grid, rows, partition, notes, scene.glyphs, width, height)
+    frame.paste(table, box.x + 2, box.y + 1)
+    for index, name in enumerate(names):
+        frame.hit(box.x + 2, box.y + 2 + index, width, 1, name)
+
+
+def _row(scene: Scene, state: RingState, ring: RingTable, name: NodeId, label: str) -> _Row:
+    node, owned = scene.view.nodes.get(name), partitions_by_node(ring)[name]
+    copied = owned - partitions_led(ring)[name] if ring.led else frozenset[int]()
+    filling = frozenset(node.filling_partitions if node else ())
+    return _Row(name, label, state.conditions[name], name == scene.selected, owned, copied, filling)
+
+
+def _replica_mark(glyphs: GlyphSet) -> str:
+    return "=" if glyphs == "ascii" else "□"
+
+
+def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, str]]]:
+    entries: list[tuple[str, str, str]] = []
+    if ring.led:
+        entries += [("■", "band", "master"), (_replica_mark(scene.glyphs), "band", "replica")]
+    if grid.per_column > 1:
+        entries.append((_PARTIAL, "band", "part of the column"))
+    if any(node.filling_partitions for node in scene.view.nodes.values()):
+        entries.append((SETS[scene.glyphs].joining, "warn", "being transferred"))
+    return [[(mark, role), (f" {text}", "muted")] for mark, role, text in entries]
+
+
+def _notes(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
+    """Return the caption below the table, in several lengths."""
+    if hidden:
+        more = counted(hidden, "more node")
+        return f"{more}; a selected node is always listed", more
+    if ring.led or grid.per_column > 1:
+        return ()
+    marks = counted(ring.replicas, "mark")
+    return (
+        f"Every column has {marks}: one for each replica of the partition.",
+        f"{marks} per column",
+    )
+
+
+def _mark(row: _Row, run: Collection[int], glyphs: GlyphSet) -> tuple[str, str]:
+    """Return the symbol and the colour role that show whether a node stores a range of partitions."""
+    owned = row.owned.intersection(run)
+    if not owned:
+        return "." if glyphs == "ascii" else "·", "border"
+    role = "selection" if row.selected and row.condition == "up" else _ROLES[row.condition]
+    if len(owned) < len(run) or 0 < len(owned & row.copied) < len(owned):
+        return _PARTIAL, role
+    if row.condition == "down":
+        return SETS[glyphs].dead, role
+    if not owned.isdisjoint(row.filling):
+        return "~" if glyphs == "ascii" and len(run) > 1 else SETS[glyphs].joining, "warn"
+    return _replica_mark(glyphs) if owned <= row.copied else "■", role
+
+
+@lru_cache(maxsize=4)
+def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: int) -> Frame:
+    frame, total = Frame(width, len(rows)), sum(len(row.owned) for row in rows)
+    for y, row in enumerate(rows):
+        if row.selected:
+            frame.text(0, y, row.label, "badge", bg="selection", bold=True)
+        else:
+            role = "title" if row.condition == "up" else _ROLES[row.condition]
+            frame.text(0, y, row.label, role, bold=True)
+        for start in range(0, grid.partitions, grid.per_column):
+            run = range(start, min(grid.partitions, start + grid.per_column))
+            frame.text(grid.x(start), y, *_mark(row, run, glyphs))
+        if not grid.slots and total:
+            _paint_count(frame, grid.right + 1, y, row, total)
+    return frame
+
+
+def _paint_count(frame: Frame, x: int, y: int, row: _Row, total: int) -> None:
+    """Draw the number of replicas that a node stores. The wording depends only on the available
+    width, so all rows match.
+    """
+    text, room, down = f"{len(row.owned):>3}", frame.width - x - 1, row.condition == "down"
+    if room >= len("000 replicas, 100.0% of all"):
+        text += " replicas, " + ("unreachable" if down else f"{len(row.owned) / total:.1%} of all")
+    elif room >= len("000 replicas"):
+        text += " replicas"
+    frame.text(x, y, first_fitting([text], room), "bad" if down else "muted")
+
+
+@lru_cache(maxsize=8)
+def _draw_table(
+    grid: _Grid,
+    rows: tuple[_Row, ...],
+    marked: int | None,
+    notes: Sequence[str],
+    glyphs: GlyphSet,
+    width: int,
+    height: int,
+) -> Frame:
+    frame = Frame(width, height)
+    _paint_scale(frame, grid, marked)
+    frame.paste(_draw_marks(grid, rows, glyphs, width), 0, 1)
+    if marked is not None:
+        for y, row in enumerate(rows, start=1):
+            mark, role = _mark(row, [marked], glyphs)
+            if marked in row.owned and row.condition != "down" and marked not in row.filling:
+                mark, role = KEY_MARK, "accent"
+            frame.text(grid.x(marked), y, mark, role, bg="bar.bg", bold=True)
+    frame.text(grid.left, len(rows) + 1, first_fitting(notes, width - grid.left), "faint")
+    return frame
+
+
+def _paint_scale(frame: Frame, grid: _Grid, marked: int | None) -> None:
+    """Draw partition numbers along the Ownership table. The highlighted column is labelled first.
+    The first, last and quarter positions are labelled where there is room.
+    """
+    size = grid.slots // grid.partitions or 1
+    quarters = [0, grid.partitions - 1, *(grid.partitions * n // 4 for n in (2, 1, 3))]
+    for partition in quarters if marked is None else [marked, *quarters]:
+        number = partition * size + (size - 1 if partition == grid.partitions - 1 else 0)
+        text = KEY_MARK if partition == marked and grid.slots else str(number)
+        x = min(grid.x(partition), max(grid.left, grid.right - len(text)))
+        if not "".join(frame.chars[0][x - 1 : x + len(text) + 1]).strip():
+            frame.text(x, 0, text, "accent" if partition == marked else "faint")

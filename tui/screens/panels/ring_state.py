@@ -1,0 +1,154 @@
+"""The facts that the cluster picture, the Ownership table and the Ring tab share."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId
+from cluster.snapshot import RingTable
+from tui.draw.node_box import Condition
+from tui.scene import Scene
+from tui.screens.panels.followed import followed_key
+from tui.status.health.masters import architecture_of
+from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.coverage import NodeState, StateName, common_ring, node_states
+from tui.status.state.placement import Location, fallbacks, locate_key, locate_partition
+from tui.status.text.external_systems import engine_info
+from tui.view.format import short_names
+from tui.view.model import Memo
+
+_CONDITIONS: Final[dict[StateName, Condition]] = {
+    "alive": "up",
+    "joining": "joining",
+    "starting": "joining",
+    "refusing": "doubtful",
+    "suspect": "doubtful",
+    "paused": "doubtful",
+    "silent": "doubtful",
+    "gone": "down",
+    "dead": "down",
+    "removed": "down",
+    "left": "down",
+}
+_UNKNOWN: Final = NodeState("silent", 0, 0)
+
+
+class RingState(NamedTuple):
+    table: RingTable | None
+    """The ownership table that most nodes use. None if the cluster doesn't partition its keys."""
+    has_ring: bool
+    """Whether the table is drawn as a ring. It is not if one master is in charge of all keys."""
+    judged: Agreement
+    states: dict[NodeId, NodeState]
+    """Every node that hasn't left, and every member of the table."""
+    conditions: dict[NodeId, Condition]
+
+
+_STATES: Final = Memo[RingState](2)
+
+
+def ring_state(scene: Scene) -> RingState:
+    return _STATES.get(scene.view, scene.now, lambda: _ring_state(scene))
+
+
+def _ring_state(scene: Scene) -> RingState:
+    view = scene.view
+    table = common_ring(view.nodes, scene.now)
+    if table is not None and (not table.owners or table.undivided):
+        table = None
+    members = dict.fromkeys(table.members if table else ())
+    states = {
+        name: state
+        for name, state in node_states(view, scene.now).items()
+        if state.word != "left" or name in members
+    }
+    states |= {name: _UNKNOWN for name in members if name not in states}
+    conditions: dict[NodeId, Condition] = {
+        name: "doubtful" if state.cut_off else _CONDITIONS[state.word]
+        for name, state in states.items()
+    }
+    has_ring = table is not None and (table.led or architecture_of(view) == "masterless")
+    return RingState(table, has_ring, agreement(view, scene.now), states, conditions)
+
+
+def master_word(scene: Scene) -> str:
+    """Return the word that the dashboard uses for a master node. The word is "leader" for an
+    external system that elects one node for all keys, and "master" otherwise.
+    """
+    external = engine_info(scene.view) is not None
+    return "leader" if external and not ring_state(scene).has_ring else "master"
+
+
+def has_masters(scene: Scene) -> bool:
+    return architecture_of(scene.view) != "masterless" or any(
+        node.rule.leads or node.rule.master or (node.ring is not None and node.ring.led)
+        for node in scene.view.nodes.values()
+    )
+
+
+def key_location(scene: Scene) -> Location | None:
+    """Return the partition and the replicas of the key that the user follows. Return None if there
+    is no such key or no partition table.
+    """
+    table = ring_state(scene).table
+    key = followed_key(scene) if table is not None else ""
+    return locate_key(table, key) if table is not None and key else None
+
+
+def marked_location(scene: Scene) -> Location | None:
+    """Return the location of the partition to highlight. This is the partition selected on the Ring
+    tab. If none is selected, it is the partition of the key that the user follows.
+    """
+    table, partition = ring_state(scene).table, scene.partition
+    if table is None or partition is None:
+        return key_location(scene)
+    return locate_partition(table, partition % table.partitions)
+
+
+def marked_partition(scene: Scene) -> int | None:
+    location = marked_location(scene)
+    return None if location is None else location.partition
+
+
+def stand_ins(state: RingState, location: Location) -> dict[NodeId, NodeId]:
+    """Return the fallback nodes that accept a partition's writes while replicas are down. The
+    result maps each fallback node to the replica that it replaces.
+    """
+    down = [name for name in location.replicas if state.conditions[name] == "down"]
+    if not down or state.table is None or state.table.led or not state.has_ring:
+        return {}
+    ranked = fallbacks(state.table, location.partition)
+    return dict(zip((n for n in ranked if state.conditions[n] == "up"), down, strict=False))
+
+
+def rows_to_show(
+    scene: Scene, names: list[NodeId], rows: int, preferred: Collection[NodeId]
+) -> list[NodeId]:
+    """Return the nodes to list in a table. If not all fit, one row is left for a note that says so."""
+    if len(names) <= rows:
+        return names
+    conditions = ring_state(scene).conditions
+    ranked = sorted(
+        names, key=lambda n: (n != scene.selected, n not in preferred, conditions[n] == "up")
+    )
+    shown = set(ranked[: max(0, rows - 1)])
+    return [name for name in names if name in shown]
+
+
+@lru_cache(maxsize=16)
+def node_labels(names: tuple[NodeId, ...], width: int) -> dict[str, str]:
+    """Return unique node labels of at most `width` characters, or the full names if no unique
+    abbreviations exist.
+    """
+    return short_names(names, width) or {name: name for name in names}
+
+
+def shorten(text: str, width: int) -> str:
+    """Shorten a key or a name that a user chose. Its end is kept, because keys share prefixes."""
+    if len(text) <= width:
+        return text
+    end = text[len(text) - max(0, width - 1) :]
+    slash = end.find("/", 0, len(end) // 2)
+    return f"…{end[max(0, slash) :]}"

@@ -1,0 +1,492 @@
+"""The stages of an incident as the screens present them: names, states, figures and explanations.
+
+All times come from the incident record (`cluster.analysis.incident_stages`) without adjustment. Stages
+can therefore overlap, and a later stage can finish before an earlier one. In a network split, the stage
+Dead ends when the last node across the split has declared the subject dead.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import (
+    MASTERED_STAGES,
+    OPERATOR_WAITS,
+    STAGES,
+    Incident,
+    IncidentStage,
+    StageName,
+)
+from cluster.membership.members import NodeId
+from cluster.snapshot import ReportedFigure
+from tui.glyphs import SETS
+from tui.keys import BY_ACTION, offered, start_target
+from tui.names import Action
+from tui.scene import Scene
+from tui.status.health.masters import architecture_of
+from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.text.external_systems import engine_info, has_suspect_state, with_advice
+from tui.status.text.incident_text import found_silent
+from tui.view.format import counted, duration, joined
+from tui.view.model import Memo, NodeView
+
+RECENT_US: Final = 20_000_000
+"""Time for which the Overview keeps showing an incident after its end."""
+
+StageState = Literal["finished", "running", "later", "skipped"]
+
+
+class StageTerms(NamedTuple):
+    title: str
+    captions: tuple[str, ...]
+    """Variants of a few words about the stage, longest first."""
+    explanation: str
+    """An explanation of the stage, as a format string with the placeholder `node`."""
+
+
+# fmt: off
+TERMS: Final[dict[StageName, StageTerms]] = {
+    "silent": StageTerms(
+        "Silent", ("a probe gets no ack", "no ack"),
+        "{node} has stopped responding, but no node suspects it yet. A node is suspected only after "
+        "a probe or heartbeat has timed out."),
+    "suspected": StageTerms(
+        "Suspect", ("other nodes probe it", "others try", "timeout"),
+        "{node} is suspected of having failed. It might only be slow, so it has until a timeout to "
+        "respond before it is declared dead."),
+    "dead": StageTerms(
+        "Dead", ("gossip spreads it", "gossip"),
+        "One node has declared {node} dead. The stage ends when the news has reached every live node "
+        "that it can reach."),
+    "promoted": StageTerms(
+        "Failover", ("a replica takes over", "new master"),
+        "A master is unreachable. Its data can't be written until another node has been elected in its place."),
+    "covered": StageTerms(
+        "Reroute", ("clients are redirected", "redirects"),
+        "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
+    "hints": StageTerms(
+        "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
+        "Fallback nodes store the writes for {node} as hints, so writes still reach a quorum. They "
+        "deliver the hints when {node} returns."),
+    "rebuilt": StageTerms(
+        "Re-replicate", ("new replicas are built", "new replicas"),
+        "{node} has been removed from the ring. Other nodes copy its partitions from the remaining "
+        "replicas, which restores the replication factor."),
+    "back": StageTerms(
+        "Rejoin", ("the node returns", "it returns", "returns"),
+        "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
+        "marked it as alive."),
+    "returned": StageTerms(
+        "Catch up", ("it receives its hints", "gets hints", "hints"),
+        "{node} receives the hints that other nodes stored for it, and copies the partitions that it lacks."),
+    "trees clean": StageTerms(
+        "Anti-entropy", ("replicas are compared", "compare data"),
+        "{node} compares Merkle trees with the other replicas of its partitions, and repairs the keys "
+        "that differ."),
+    "one view": StageTerms(
+        "Converged", ("all views agree", "views agree", "all agree"),
+        "The cluster has converged when all live nodes report the same members and the same data placement."),
+}
+_TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTerms]] = {
+    "silent": StageTerms(
+        "Silent", ("no peer has noticed", "unnoticed"),
+        "{node} has stopped responding, but no peer has noticed yet. A peer notices when a connection "
+        "closes or a timeout expires."),
+    "dead": StageTerms(
+        "Dead", ("peers detect the failure", "peers detect it", "detected"),
+        "The failure of {node} has been detected. The stage ends when every live node has detected it."),
+    "promoted": StageTerms(
+        "Failover", ("a leader is elected", "election"),
+        "The leader is unreachable. Writes fail until another node has been elected in its place."),
+    "covered": StageTerms(
+        "Reroute", ("members follow the leader", "members follow", "follow"),
+        "Another node has replaced {node} as leader. The stage ends when every live node follows it."),
+}
+# fmt: on
+SHORT_TITLES: Final[dict[StageName, str]] = {
+    "hints": "Hints",
+    "rebuilt": "Rebuild",
+    "trees clean": "Repair",
+    "one view": "Agree",
+}
+"""The names of stages in a strip that is too narrow for their titles."""
+REDIS_TITLES: Final[dict[StageName, str]] = {"suspected": "PFAIL", "dead": "FAIL"}
+"""The names that Redis Cluster and Valkey use for two of the stages."""
+REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
+    "hints": "hints",
+    "rebuilt": "ring",
+    "returned": "hints",
+    "trees clean": "copies",
+}
+"""The stages that repair replicas, each with the figure that an external system must report for it."""
+STAGE_ROLES: Final[dict[StageName, str]] = {
+    "silent": "muted",
+    "suspected": "suspect",
+    "dead": "dead",
+    "promoted": "accent",
+    "covered": "joining",
+    "hints": "accent",
+    "rebuilt": "accent",
+    "back": "joining",
+    "returned": "joining",
+    "trees clean": "joining",
+    "one view": "alive",
+}
+"""The colour of each stage on the talk's slides."""
+_COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
+    "hints": ("hint", "stored"),
+    "rebuilt": ("partition", "rebuilt"),
+    "returned": ("hint", "delivered"),
+}
+_DECLARED: Final = Memo[dict[NodeId, int]](8)
+
+
+def shown_incident(scene: Scene) -> Incident | None:
+    """Return the incident to display.
+
+    The first choice is the selected node's ongoing incident. The second is the latest ongoing
+    incident, and the third is the latest finished one.
+
+    A network split causes one incident per node. Once all have ended, the incident that ended last
+    represents the split.
+    """
+    ongoing = [each for each in scene.view.incidents if not each.ended]
+    selected = [each for each in ongoing if each.subject == scene.selected]
+    candidates = selected or ongoing or scene.view.incidents
+    if not candidates:
+        return None
+    latest = candidates[-1]
+    if not ongoing and any(each.began > latest.ended for each in scene.view.observed.recoveries):
+        return None  # A later recovery is shown, whose node was never marked as dead.
+    if ongoing or latest.fault != "partition":
+        return latest
+    return max(reversed(with_same_cause(scene, latest)), key=lambda each: each.ended)
+
+
+def with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
+    """Return all incidents that the same network split caused. For any other fault, return only the
+    given incident.
+    """
+    if incident.fault != "partition":
+        return [incident]
+    cause = incident.fault, incident.began
+    return [each for each in scene.view.incidents if (each.fault, each.began) == cause]
+
+
+def recent_incident(scene: Scene) -> Incident | None:
+    """Return the incident to display, but only if it is ongoing or ended recently. Otherwise,
+    return None.
+    """
+    incident = shown_incident(scene)
+    if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
+        return None
+    return incident
+
+
+def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
+    """Return the names of the recovery stages to show for an incident. Stages that this kind of
+    cluster can't report are left out.
+    """
+    engine, nodes = engine_info(scene.view), scene.view.nodes.values()
+    has_masters = engine is not None and any(node.rule.leads for node in nodes)
+    names = incident.rows if incident is not None else MASTERED_STAGES if has_masters else STAGES
+    if engine is None:
+        return names
+    begun = {stage.name for stage in incident.stages if stage.began} if incident else ()
+    # An adapter can estimate a suspicion even if the system has no such state.
+    suspected = incident.stage("suspected") if incident else None
+    has_suspicion = suspected is not None and 0 < suspected.began != suspected.ended
+    return tuple(
+        name
+        for name in names
+        if (name in begun or name not in REQUIRED_FIGURE or REQUIRED_FIGURE[name] in engine.tells)
+        and (engine.suspects or name != "suspected" or has_suspicion)
+    )
+
+
+def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
+    """Return the recovery stages to draw, in order. If there is no incident, all stages are
+    returned as not started.
+    """
+    names = rows_of(scene, incident)
+    if incident is None:
+        stages = [IncidentStage(name) for name in names]
+    else:
+        advised = with_advice(scene.view, incident)
+        stages = [advised.stage(name) for name in names]
+        if incident.fault == "partition" or engine_info(scene.view) is not None:
+            stages = [
+                _dead_across_split(scene, incident, s) if s.name == "dead" else s for s in stages
+            ]
+    architecture = architecture_of(scene.view)
+    if architecture == "masterless" or engine_info(scene.view) is not None:
+        return stages
+    stages = [stage for stage in stages if stage.began or stage.name not in REQUIRED_FIGURE]
+    if architecture in ("failover", "majority"):
+        stages.insert(names.index("dead") + 1, _failover(scene, incident))
+    return stages
+
+
+def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
+    """Return an incident's Dead stage with its end time corrected for a network split.
+
+    The corrected stage ends when the last node on the other side declared the affected node dead.
+    The recorded stage also waits for the nodes on the affected node's own side, which never declare
+    it dead.
+    """
+    view = scene.view
+    if not stage.began:
+        return stage
+    judged = agreement(view, scene.now)
+    cut_off = {each.subject for each in with_same_cause(scene, incident)}
+    side = next((side for side in judged.sides if stage.open and incident.subject in side), cut_off)
+    others = [name for name in judged.observers if name not in side]
+    if len(side) < 2 or not others:
+        return stage
+
+    def logged_declarations() -> dict[NodeId, int]:
+        return {
+            line.node: line.at
+            for line in reversed(view.events)
+            if line.evicted == incident.subject
+            and line.kind != "removed"
+            and stage.began <= line.at <= (stage.ended or line.at)
+        }
+
+    declared = dict(incident.declarations)
+    if not all(name in declared for name in others):  # Earlier releases recorded no declarations.
+        period = incident.subject, stage.began, stage.ended
+        declared = _DECLARED.get(view.events, period, logged_declarations) | declared
+    if not all(name in declared for name in others):
+        opinions = view.casebook.lives.observers(incident.subject)
+        if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
+            return stage
+        if any(opinions[name].state is not DEAD for name in others):
+            return IncidentStage("dead", stage.began, stage.began)  # See `is_untimed`.
+        declared = {name: opinions[name].since for name in others}
+    last = max(others, key=declared.__getitem__)
+    return IncidentStage("dead", stage.began, max(stage.began, declared[last]), last)
+
+
+def is_untimed(stage: IncidentStage) -> bool:
+    """Return whether a recovery stage has finished but its end time is unknown.
+
+    This happens only to the Dead stage of a network split, in recordings from earlier releases.
+    After the affected node is removed, only the event log has that time, and the log drops old
+    entries.
+    """
+    return stage.name == "dead" and 0 < stage.began == stage.ended and not stage.witness
+
+
+def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
+    """Return the failover stage of an incident, which lasts from the failure until the next
+    master's term begins.
+
+    A network split needs a failover if it cuts off the master, or if the nodes that are cut off
+    elect their own master.
+    """
+    if incident is None:
+        return IncidentStage("promoted")
+    reigns, began = scene.view.court.reigns, incident.began
+    previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
+    returned = incident.stage("back").ended or incident.ended
+    successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
+    affected = {each.subject for each in with_same_cause(scene, incident)}
+    if previous is None or previous.node not in affected:
+        healed = incident.stage("back").began or scene.now
+        successors = [r for r in successors if r.node in affected and r.began < healed]
+        if not successors:
+            return IncidentStage("promoted", skipped=True)
+    if successors:
+        first = min(successors, key=lambda reign: reign.began)
+        return IncidentStage("promoted", began, first.began, first.node)
+    if returned:
+        return IncidentStage("promoted", began, returned, overtaken=True)
+    return IncidentStage("promoted", began, wait_code="election")
+
+
+def stage_terms(scene: Scene, name: StageName) -> StageTerms:
+    """Return the display texts of a recovery stage.
+
+    The texts mention probes and gossip only if the system marks nodes as suspect before it declares
+    them dead.
+    """
+    if has_suspect_state(scene.view):
+        return TERMS[name]
+    return _TERMS_WITHOUT_SUSPICION.get(name, TERMS[name])
+
+
+def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
+    """Return the display name of each recovery stage. A Redis cluster gets the names that Redis
+    uses.
+    """
+    names = [stage.name for stage in stages]
+    is_redis = engine_info(scene.view) is not None and {"suspected", "promoted"} <= {*names}
+    own_titles = REDIS_TITLES if is_redis else {}
+    return [own_titles.get(name) or TERMS[name].title for name in names]
+
+
+def stage_state(stage: IncidentStage) -> StageState:
+    if stage.skipped:
+        return "skipped"
+    return "finished" if stage.ended else "running" if stage.began else "later"
+
+
+def stage_mark(scene: Scene, stage: IncidentStage) -> str:
+    """Return the symbol that shows a stage's state without colour. Stages that haven't started have
+    no symbol.
+    """
+    glyphs = SETS[scene.glyphs]
+    return {"finished": glyphs.yes, "running": glyphs.here, "skipped": "–", "later": ""}[
+        stage_state(stage)
+    ]
+
+
+def current_stage(stages: list[IncidentStage]) -> int:
+    """Return the index of the current recovery stage. If several stages are running, this is the
+    one that started last. If no stage is running, this is the next stage.
+    """
+    running = [index for index, stage in enumerate(stages) if stage.open]
+    if running:
+        return max(running, key=lambda index: stages[index].began)
+    waiting = [index for index, stage in enumerate(stages) if stage.wait_code]
+    begun = [index for index, stage in enumerate(stages) if stage.began]
+    return waiting[0] if waiting else max(begun, default=0)
+
+
+def precedes_polling(scene: Scene, incident: Incident | None, stage: IncidentStage) -> bool:
+    """Return whether a stage of failure detection was already over at the first poll."""
+    return (
+        incident is not None
+        and stage.name in ("silent", "suspected", "dead")
+        and stage.ended > 0
+        and found_silent(scene.view, incident)
+    )
+
+
+def stage_duration(scene: Scene, stage: IncidentStage) -> str:
+    """Format how long a stage took. A polled system's times are no finer than its polling interval."""
+    if is_untimed(stage):
+        return ""
+    length = (stage.ended or scene.now) - stage.began
+    engine = engine_info(scene.view)
+    if engine is not None and stage.ended and length < engine.every_us:
+        return f"< {duration(engine.every_us)}"
+    return duration(length, minutes=False)
+
+
+def stage_amount(stage: IncidentStage) -> tuple[str, str]:
+    """Return what a recovery stage processed, as an amount and a verb, such as ("97 hints",
+    "stored"). Return two empty strings if the stage has no count.
+    """
+    if not stage.count or stage.name not in _COUNTED_NOUNS:
+        return "", ""
+    noun, verb = _COUNTED_NOUNS[stage.name]
+    return counted(stage.count, noun), verb
+
+
+def wait_text(
+    stage: IncidentStage, incident: Incident, most: int = 4, *, suspects: bool = True
+) -> str:
+    """Describe what a recovery stage is waiting for, such as "a node to suspect n3". Return an
+    empty string if the stage isn't waiting.
+
+    The text follows the words "waiting for". If there are more than `most` nodes, the text gives
+    their number instead of their names. `suspects` says whether the system has a suspect state.
+    """
+    node, nodes = incident.subject, joined(stage.wait_nodes, most)
+    state = "dead" if stage.name == "dead" else "alive"
+    texts = {
+        "detection": f"a node to suspect {node}"
+        if suspects
+        else f"a peer to notice that {node} is down",
+        "refutation": f"{node} to respond",
+        "gossip": f"{nodes} to mark {node} as {state}",
+        "hints-stored": f"{node} to return",
+        "hints-delivered": f"hints from {nodes}",
+        "ring-removal": f"{nodes} to remove {node} from the ring",
+        "same-ring": "all nodes to use the same ring",
+        "same-members": "all nodes to agree on the members",
+        "transfers": f"partition transfers to {nodes or node}",
+        "reports": f"a new report from {nodes}" if nodes else "new reports",
+        "tree-comparison": f"a comparison with {nodes}",
+        "tree-repair": f"repairs from {nodes}",
+        "election": "the election of a new master",
+        "routing": f"{nodes or 'all nodes'} to use the new master",
+        "first-report": f"the first report from {node}",
+        "reconnection": f"the other nodes to reach {node}",
+        "response": f"{node} to respond",
+        "restart": f"{node} to be restarted",
+        "resume": f"{node} to be resumed",
+        "heal": "the network to be healed",
+    }
+    return texts.get(stage.wait_code, stage.waiting_on)  # Recordings of release 0.1 have no codes.
+
+
+class Remedy(NamedTuple):
+    """The action with which the viewer can end a fault."""
+
+    key: str
+    """Empty if the node must be selected first."""
+    command: str
+    """The action in the imperative, such as "start n3"."""
+    labels: tuple[str, ...]
+    """Variants of a label, longest first."""
+
+
+_REMEDIES: Final[dict[str, tuple[Action, str, str]]] = {
+    "kill": ("start", "s", "start"),
+    "pause": ("pause", "p", "resume"),
+}
+
+
+def remedy(scene: Scene, incident: Incident) -> Remedy | None:
+    """Return the action that the user must take to end an incident, such as restarting a node.
+    Return None if no action is needed or the user can't take it now.
+    """
+    rejoin, node = incident.stage("back"), incident.subject
+    if rejoin.began or rejoin.skipped or rejoin.wait_code not in OPERATOR_WAITS:
+        return None
+    action, key, verb = _REMEDIES.get(incident.fault, ("undo", "u", "heal"))
+    if not scene.takes_keys or not offered(BY_ACTION[action], replace(scene, selected=node)):
+        return None
+    if action == "undo":
+        return Remedy(key, "heal the network", ("u heals the network", "u heals"))
+    if node != (start_target(scene.view, scene.selected) if action == "start" else scene.selected):
+        return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"{verb} {node}"))
+    return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
+
+
+_FAULT_LABELS: Final = {
+    "kill": "{} killed",
+    "pause": "{} paused",
+    "partition": "split",
+    "isolate": "{} isolated",
+    "cut": "{} cut off",
+    "wipe": "{} wiped",
+}
+
+
+def _kept_responding(node: NodeView, incident: Incident) -> bool:
+    """Return whether a polled node still responded after its peers had marked it as dead."""
+    dead_at = incident.stage("dead").began
+    is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
+    return (
+        bool(dead_at)
+        and is_unbroken
+        and node.epoch == incident.epoch
+        and dead_at < node.reported_at
+    )
+
+
+def fault_label(scene: Scene, incident: Incident) -> str:
+    """Return a label for the event that started an incident, such as "n3 killed". The caller can
+    append a time.
+    """
+    unknown = "{} found down" if found_silent(scene.view, incident) else "{} went silent"
+    node = scene.view.nodes.get(incident.subject)
+    if node is not None and node.telling is not None and _kept_responding(node, incident):
+        unknown = "{} found cut off" if found_silent(scene.view, incident) else "{} cut off"
+    return _FAULT_LABELS.get(incident.fault, unknown).format(incident.subject)

@@ -1,0 +1,1 @@
+"""The Recovery tab, and the Recovery panel of the Overview."""

@@ -1,0 +1,583 @@
+"""The chart of an incident: its stages and its cost on one time axis.
+
+Each stage has a bar, its duration, its bound, its duration in earlier incidents of the same kind, and a note.
+The bounds follow from the nodes' configuration, and a stage that no setting limits has none. Bars are drawn
+at their measured times, so stages that ran concurrently overlap.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from math import ceil
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import Incident, IncidentStage, StageName
+from cluster.config import Config
+from cluster.membership.suspicion import suspicion_timeout_us
+from cluster.observed import NodeRecovery, RecoveryStage
+from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
+from tui.draw.frame import Frame, Jump
+from tui.draw.panel import Box, first_fitting
+from tui.draw.sparkline import spark
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.chrome.painter import fit
+from tui.screens.observed.recovery import (
+    MANUAL,
+    ROLES,
+    measured_duration,
+    measured_mark,
+    merged_stages,
+)
+from tui.screens.panels.forecast import profile_of
+from tui.screens.panels.stages import (
+    precedes_polling,
+    remedy,
+    stage_amount,
+    stage_duration,
+    stage_mark,
+    stage_state,
+    stage_terms,
+    stage_titles,
+    wait_text,
+    with_same_cause,
+)
+from tui.status.details.metrics import gossip_limit_us
+from tui.status.health.masters import architecture_of
+from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.state.observed import stage_progress
+from tui.status.text.external_systems import engine_info, has_suspect_state, reports
+from tui.status.text.incident_text import StageDurations, comparable_incidents, stage_durations
+from tui.view.format import counted, duration, joined
+from tui.view.model import MOMENT_US, ClusterSample
+from tui.view.series import Series
+from tui.view.text_width import text_width
+
+SPANS_S: Final = (2, 3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 180, 240, 300)
+AXIS_MIN: Final = 16
+"""Columns that the axis keeps before any optional column is shown."""
+TITLE_COLUMNS: Final = 20
+FIGURE_COLUMNS: Final = 18
+"""Columns for a stage's duration and its bound."""
+DURATION_COLUMNS: Final = 9
+"""Columns for the duration alone, in a chart that is too narrow for the bounds."""
+STAGE_ROWS_MIN: Final = 6
+"""Rows that the stages keep before the costs get any."""
+EARLIER_COLUMNS: Final = 22
+NOTE_COLUMNS: Final = 38
+NOTE_MIN: Final = 30
+_BRIEF_WAITS: Final = {
+    "reconnection": "waiting for a connection",
+    "response": "waiting for a response",
+    "restart": "waiting for a restart",
+    "detection": "waiting for a peer to notice",
+    "gossip": "waiting for the other nodes",
+}
+_PART_END: Final = re.compile(r", (?!\S+(?:,| and) )")
+"""A comma that isn't inside a list of names."""
+
+
+def axis_of(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
+    """Return an axis that covers the incident and grows with it."""
+    end = incident.ended or now
+    elapsed = max(1, end - incident.began)
+    if not incident.ended:
+        elapsed = elapsed * 21 // 20
+    span = next((s for s in SPANS_S if s * 1_000_000 >= elapsed), 0) * 1_000_000
+    return TimeAxis(x, max(1, width), incident.began, span or ceil(elapsed / 60e6) * 60_000_000)
+
+
+def bounds(config: Config | None, nodes: int, fault: str) -> dict[StageName, int]:
+    """Return the longest time, in microseconds, that the configuration allows for each recovery
+    stage.
+
+    - The Silent stage lasts until the next probe and its two timeouts have passed.
+    - The Suspect stage lasts for the suspicion timeout. That timeout is shorter after a kill,
+      because connections are refused.
+    - The Rejoin stage needs a reconnection and a round of gossip.
+    - The Anti-entropy stage needs the next exchange and its timeout.
+    """
+    if config is None:
+        return {}
+    m = config.membership
+    spread = gossip_limit_us(nodes, m)
+    evidence = "refused" if fault == "kill" else "silent"
+    timeout = suspicion_timeout_us(m, evidence, 0, max(0, nodes - 2), nodes)
+    return {
+        "silent": m.probe_period_us + 2 * m.probe_timeout_us,
+        "suspected": timeout + m.gossip_period_us,
+        "dead": spread,
+        "back": m.reconnect_period_us + spread,
+        "trees clean": config.repair.exchange_period_us + config.repair.exchange_timeout_us,
+        "one view": m.push_pull_period_us,
+    }
+
+
+def incident_cause(incident: Incident) -> tuple[str, int, str]:
+    """Return a key that identifies an incident's cause. All incidents from the same network split
+    have the same key.
+    """
+    return incident.fault, incident.began, "" if incident.fault == "partition" else incident.subject
+
+
+def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
+    """Return a note that explains why not all nodes declare a node dead during a network split: the
+    nodes on its own side can still reach it.
+
+    The note applies only to the Dead stage. The result is empty until all nodes on the other sides
+    have marked the node as dead.
+    """
+    subject = incident.subject
+    if stage.name != "dead":
+        return ""
+    if not stage.open:
+        cause = incident_cause(incident)
+        affected = [i.subject for i in scene.view.incidents if incident_cause(i) == cause]
+        same_side = [name for name in affected if name != subject]
+        # A node on the subject's side can end the stage, but only after the split has healed.
+        if not same_side or not (stage.overtaken or stage.witness in same_side):
+            return ""
+        return f"{joined(same_side)} {'was' if len(same_side) == 1 else 'were'} on the same side"
+    judged = agreement(scene.view, scene.now)
+    side = next((side for side in judged.sides if subject in side), ())
+    same_side = [name for name in side if name != subject]
+    others = [name for name in judged.observers if name not in side]
+    beliefs = [scene.view.nodes[name].beliefs.get(subject) for name in others]
+    if not same_side or not all(b is not None and DEAD <= b.state <= REMOVED for b in beliefs):
+        return ""
+    verb = "is" if len(same_side) == 1 else "are"
+    return f"{joined(same_side)} {verb} on the same side"
+
+
+def whole_parts(text: str, room: int) -> str:
+    """Drop comma-separated parts from the end until the text fits. The first part always stays."""
+    ends = [end.start() for end in _PART_END.finditer(text)]
+    if text_width(text) > room and ends:
+        text = text[: max((end for end in ends if end <= room), default=ends[0])]
+    return fit(text, room)
+
+
+def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:
+    """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
+    several lengths, and its colour role.
+    """
+    if separated := cut_off_with(scene, incident, incident.stage(stage.name)):
+        return [separated], "muted"
+    if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).parted:
+        return ["blocked by the split"], "muted"
+    if stage.name == "back" and (action := remedy(scene, incident)):
+        return [f"waiting for you: {label}" for label in action.labels], "accent"
+    if stage.skipped:
+        return ["not needed"], "faint"
+    amount = " ".join(stage_amount(stage)).strip()
+    if not stage.ended:
+        suspects = has_suspect_state(scene.view)
+        wait = wait_text(stage, incident, suspects=suspects)
+        brief = wait_text(stage, incident, most=1, suspects=suspects)
+        variants = [f"waiting for {wait}", f"waiting for {brief}", f"needs {brief}"]
+        # The names in an external system can be too long for any of these variants.
+        variants += [_BRIEF_WAITS.get(stage.wait_code, "waiting")] * bool(engine_info(scene.view))
+        if not wait:
+            variants = [amount]
+        elif amount:
+            variants = [f"{amount}, {variants[0]}", *variants, amount]
+        return variants, "" if stage.began else "faint"
+    if stage.overtaken:
+        failed_again = incident.interrupted and stage.ended == incident.ended
+        end = "until it failed again" if failed_again else "until it returned"
+    elif stage.name == "promoted":
+        end = f"{stage.witness} became master"
+    elif amount and stage.name != "rebuilt" and len(with_same_cause(scene, incident)) > 1:
+        return [f"{amount} {'for' if stage.name == 'hints' else 'to'} {incident.subject}"], "muted"
+    elif stage.name == "hints":
+        end = "sent to new replicas" if incident.removed else ""
+    else:
+        end = f"seen by {stage.witness}" if stage.witness else ""
+    return [", ".join(filter(None, (amount or _milestone(stage, incident), end)))], "muted"
+
+
+def _milestone(stage: IncidentStage, incident: Incident) -> str:
+    missed, confirmed = incident.milestone("missed probe"), incident.milestone("confirmed")
+    if stage.name == "silent" and missed.at:
+        return f"probe missed at {duration(missed.at - incident.began)}"
+    if stage.name == "suspected" and confirmed.count:
+        return f"confirmed by {confirmed.count}"
+    return ""
+
+
+class _Columns(NamedTuple):
+    """The starting column of each part of the chart. The value is 0 for an optional part that is
+    hidden.
+    """
+
+    axis: int
+    figures: int
+    earlier: int
+    notes: int
+    figures_end: int
+
+    @property
+    def has_bounds(self) -> bool:
+        return self.figures_end - self.figures == FIGURE_COLUMNS
+
+
+def _layout(box: Box, *, has_earlier: bool) -> _Columns:
+    spare = box.width - TITLE_COLUMNS - FIGURE_COLUMNS - AXIS_MIN
+    if spare < 0:
+        return _Columns(box.x + TITLE_COLUMNS, box.right - DURATION_COLUMNS, 0, 0, box.right)
+    earlier = EARLIER_COLUMNS if has_earlier and spare >= EARLIER_COLUMNS else 0
+    notes = min(NOTE_COLUMNS, spare - earlier) if spare - earlier >= NOTE_MIN else 0
+    figures = box.right - notes - earlier - FIGURE_COLUMNS
+    return _Columns(
+        box.x + TITLE_COLUMNS,
+        figures,
+        figures + FIGURE_COLUMNS if earlier else 0,
+        box.right - notes + 2 if notes else 0,
+        figures + FIGURE_COLUMNS,
+    )
+
+
+def _fitting(stages: list[IncidentStage], rows: int) -> list[int]:
+    """Return the indexes of the stages that fit in `rows` rows.
+
+    Skipped stages are omitted first, then the furthest future stages, and then the oldest finished
+    stages.
+    """
+
+    def importance(index: int) -> tuple[int, int]:
+        state = stage_state(stages[index])
+        rank = ("skipped", "later", "finished", "running").index(state)
+        return rank, index if stages[index].settled else -index
+
+    return sorted(sorted(range(len(stages)), key=importance)[max(0, len(stages) - rows) :])
+
+
+def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
+    """Choose the metrics to show below the recovery stages in the chart. If rows are scarce,
+    metrics that stayed at zero are dropped.
+    """
+    if stages + len(costs) > rows:
+        costs = [cost for cost in costs if cost.role or any(cost.series)]
+    return costs[: max(0, rows - min(stages, STAGE_ROWS_MIN))]
+
+
+def paint_chart(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    recovery: NodeRecovery | None = None,
+) -> int:
+    """Draw the chart of an incident's recovery stages. Return the number of stages that didn't fit.
+
+    `recovery` adds the stages that were measured on an external system.
+    """
+    if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
+        return len(stages)
+    earlier = (
+        stage_durations(comparable_incidents(scene.view.incidents, incident))
+        if incident is not None
+        else {}
+    )
+    columns = _layout(box, has_earlier=bool(earlier))
+    limits = bounds(
+        profile_of(scene), len(scene.view.nodes), incident.fault if incident else "kill"
+    )
+    axis, costs = None, []
+    measured = recovery.stages if recovery is not None and incident is not None else ()
+    rows = max(0, box.height - 1 - len(measured))
+    limits = limits if columns.has_bounds else {}
+    if incident is not None:
+        covered = _extended(incident, measured)
+        axis = axis_of(covered, scene.now, columns.axis, columns.figures - columns.axis)
+        costs = _fitting_costs(exposure(scene, axis, incident), len(stages), rows)
+        if axis.width >= TICK_SPACING - 1:
+            paint_ticks(frame, box.y, axis)
+    _paint_headings(frame, box, columns, bounded=bool(limits), noted=incident is not None)
+    step = max(1, min(3, (rows - len(costs)) // len(stages)))
+    titles, y = stage_titles(scene, stages), box.y + 1
+    shown = _fitting(stages, rows - len(costs))
+    for number, stage in enumerate(stages if recovery is None else merged_stages(stages, recovery)):
+        if isinstance(stage, RecoveryStage):
+            if axis is not None and y < box.bottom:
+                frame.text(box.x, y, str(number + 1), "faint")
+                _paint_measured(frame, scene, Box(box.x, y, box.width, 1), columns, axis, stage)
+                y += 1
+            continue
+        if (index := stages.index(stage)) not in shown:
+            continue
+        _paint_title(frame, scene, (box.x, y), number, titles[index], stage)
+        limit = limits.get(stage.name, 0)
+        if incident is None or axis is None:
+            room = (columns.figures if limits else box.right) - columns.axis
+            frame.text(
+                columns.axis,
+                y,
+                first_fitting(stage_terms(scene, stage.name).captions, room),
+                "faint",
+            )
+            _paint_figures(frame, scene, (columns.figures, y), stage, limit)
+        else:
+            limit = 0 if cut_off_with(scene, incident, incident.stage(stage.name)) else limit
+            _paint_bar(frame, scene, y, axis, stage, max(1, step - 1))
+            if not precedes_polling(scene, incident, stage):
+                _paint_figures(frame, scene, (columns.figures, y), stage, limit)
+            _link_to_messages(frame, Box(box.x, y, box.width, 1), columns, stage, incident)
+            if columns.earlier and stage.name in earlier:
+                text = _earlier_text(earlier[stage.name])
+                frame.right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
+            if columns.notes:
+                note = Box(columns.notes, y, box.right - columns.notes, 1)
+                _paint_note(frame, scene, note, incident, stage, limit)
+        y += step
+    _paint_costs(frame, scene, Box(box.x, y, box.width, len(costs)), columns, costs)
+    return len(stages) - len(shown)
+
+
+def _paint_costs(
+    frame: Frame, scene: Scene, box: Box, columns: _Columns, costs: list[Cost]
+) -> None:
+    for row, cost in enumerate(costs, start=box.y):
+        frame.text(box.x + 4, row, cost.label, "muted")
+        top = max([value for value in cost.series if value is not None], default=0.0)
+        line = spark(cost.series, max(top, 1.0), scene.glyphs)
+        frame.text(columns.axis, row, line, cost.role or "faint")
+        figure = cost.figure if columns.has_bounds else cost.brief or cost.figure
+        if len(figure) < columns.figures_end - columns.figures:
+            frame.right(columns.figures_end, row, figure, cost.role or "muted")
+
+
+def _extended(incident: Incident, measured: tuple[RecoveryStage, ...]) -> Incident:
+    """Return a copy of the incident whose end time is extended to cover the measured stages.
+
+    The end time is 0 if the incident hasn't ended or if a measured stage is still running.
+    """
+    if not incident.ended or any(stage.state == "running" for stage in measured):
+        return replace(incident, ended=0)
+    return replace(incident, ended=max([incident.ended, *(stage.ended_at for stage in measured)]))
+
+
+def _paint_measured(
+    frame: Frame, scene: Scene, row: Box, columns: _Columns, axis: TimeAxis, stage: RecoveryStage
+) -> None:
+    """Draw the row of a stage that was measured on an external system."""
+    role, took = (
+        "" if stage.state == "done" else ROLES[stage.state],
+        measured_duration(scene, stage),
+    )
+    frame.text(row.x + 2, row.y, measured_mark(scene, stage), ROLES[stage.state])
+    frame.text(row.x + 4, row.y, fit(stage.label, TITLE_COLUMNS - 5), role)
+    began = max(axis.began, stage.started_at) if took else 0
+    period = IncidentStage("back", began, stage.ended_at and max(began, stage.ended_at))
+    _paint_bar(frame, scene, row.y, axis, period, 1)
+    frame.right(columns.figures + 9, row.y, took, bold=stage.state == "running")
+    if columns.notes:
+        note = ", ".join(filter(None, (stage_progress(stage), MANUAL * (stage.state == "manual"))))
+        frame.text(columns.notes, row.y, fit(note, row.right - columns.notes), role or "muted")
+
+
+def _paint_headings(
+    frame: Frame, box: Box, columns: _Columns, *, bounded: bool, noted: bool
+) -> None:
+    frame.text(box.x, box.y, "stage", "muted")
+    frame.right(columns.figures + 9, box.y, "took" if noted else "", "muted")
+    frame.right(columns.figures + FIGURE_COLUMNS, box.y, "bound" if bounded else "", "muted")
+    if columns.earlier:
+        frame.right(columns.earlier + EARLIER_COLUMNS, box.y, "earlier (range)", "muted")
+    if columns.notes and noted:
+        frame.text(columns.notes, box.y, "details", "muted")
+
+
+def _paint_title(
+    frame: Frame, scene: Scene, at: tuple[int, int], index: int, title: str, stage: IncidentStage
+) -> None:
+    x, y = at
+    role = {"finished": "", "running": "warn", "later": "muted", "skipped": "faint"}[
+        stage_state(stage)
+    ]
+    frame.text(x, y, str(index + 1), "faint")
+    frame.text(x + 2, y, stage_mark(scene, stage), "good" if stage.ended else role)
+    frame.text(x + 4, y, title, role, bold=stage.open)
+
+
+def _paint_bar(
+    frame: Frame, scene: Scene, y: int, axis: TimeAxis, stage: IncidentStage, rows: int
+) -> None:
+    for column in tick_columns(axis):
+        frame.text(axis.x + column, y, "·", "rule")
+    if not stage.began or stage.skipped:
+        return
+    first, last = axis.column(stage.began), axis.column(stage.ended or scene.now)
+    solid, growing = "#+" if scene.glyphs == "ascii" else "▇▒" if rows == 1 else "█▒"
+    cell, role = (solid, "muted") if stage.ended else (growing, "warn")
+    for row in range(y, y + rows):
+        frame.text(axis.x + first, row, cell * (last + 1 - first), role)
+    if not stage.ended:
+        frame.text(axis.x + last, y, SETS[scene.glyphs].here, role, bold=True)
+
+
+def _exceeds(scene: Scene, stage: IncidentStage, limit: int) -> bool:
+    """Return whether a stage has exceeded its time limit."""
+    if not limit or not stage.began or stage.skipped:
+        return False
+    return (stage.ended or scene.now) - stage.began > limit
+
+
+def _paint_figures(
+    frame: Frame, scene: Scene, at: tuple[int, int], stage: IncidentStage, limit: int
+) -> None:
+    x, y = at
+    late = _exceeds(scene, stage, limit)
+    if limit:
+        text = f"{'> ' if late else ''}{limit / 1e6:.1f} s"
+        frame.right(x + FIGURE_COLUMNS, y, text, "warn" if late else "muted")
+    if stage.skipped:
+        frame.right(x + 9, y, "–", "faint")
+    elif stage.began:
+        took = stage_duration(scene, stage)
+        frame.right(x + 9, y, took, "warn" if late else "", bold=stage.open or late)
+
+
+def _paint_note(
+    frame: Frame, scene: Scene, box: Box, incident: Incident, stage: IncidentStage, limit: int
+) -> None:
+    variants, role = stage_note(scene, incident, stage)
+    if _exceeds(scene, stage, limit):
+        variants, role = [f"late: {text}" if text else "late" for text in variants], "warn"
+    text = first_fitting(variants, box.width) or whole_parts(variants[-1], box.width)
+    frame.text(box.x, box.y, text, role)
+
+
+def _earlier_text(earlier: StageDurations) -> str:
+    """Format the median and the range of a stage's duration in earlier incidents."""
+    median, least, most = (
+        duration(us, minutes=False) for us in (earlier.median_us, earlier.least_us, earlier.most_us)
+    )
+    if earlier.count == 1:
+        return median
+    if least.split()[-1] == most.split()[-1] == median.split()[-1]:
+        least, most = least.split()[0], most.split()[0]
+    ranged = f"{median} ({least}–{most})"
+    return first_fitting([f"{ranged} ×{earlier.count}", ranged, median], EARLIER_COLUMNS - 1)
+
+
+def _link_to_messages(
+    frame: Frame, row: Box, columns: _Columns, stage: IncidentStage, incident: Incident
+) -> None:
+    """Make a recovery stage's row clickable. The name links to the messages at the start of the
+    stage. The duration links to the messages at the end of the stage.
+    """
+    if not stage.began or stage.skipped:
+        return
+    frame.hit(*row, incident.subject)
+    frame.hit(row.x, row.y, TITLE_COLUMNS - 2, 1, Jump("flow", incident.subject, at=stage.began))
+    if stage.ended:
+        frame.hit(columns.figures + 3, row.y, 6, 1, Jump("flow", incident.subject, at=stage.ended))
+
+
+class Cost(NamedTuple):
+    """A cluster metric over the course of an incident, such as the number of stored hints."""
+
+    label: str
+    series: Series
+    figure: str
+    role: str
+    """Empty unless the figure is a warning."""
+    brief: str = ""
+    """A shorter form of the figure, for a narrow chart."""
+
+
+def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> list[Cost]:
+    """Return the metrics that show an incident's impact: degraded partitions, masters, stored hints
+    and the write rate. The chart draws them below the recovery stages.
+    """
+    end = min(axis.began + axis.span_us, scene.now)
+    samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
+    if not samples:
+        return []
+    replicas = len(samples[-1].served) - 1
+    rows: list[Cost] = []
+    split = _split_costs(scene, axis, samples, incident) if incident is not None else []
+    for up in range(replicas - 1, -1, -1):
+
+        def partitions(sample: ClusterSample, up: int = up) -> float:
+            return float(sample.served[up]) if up < len(sample.served) else 0.0
+
+        worst = int(max(map(partitions, samples)))
+        if worst or (up >= replicas - 2 and not split):
+            role = "" if not worst else "warn" if up == replicas - 1 else "bad"
+            figure = f"max {counted(worst, 'partition')}"
+            figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
+            series = _series(axis, samples, partitions, max)
+            rows.append(
+                Cost(f"{up} of {replicas} replicas", series, figure, role, f"max {worst:,}")
+            )
+    rows += split
+    if reports(scene.view, "hints") and architecture_of(scene.view) == "masterless":
+        live = agreement(scene.view, scene.now).observers if end == scene.now else ()
+        stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
+        most = max(stored, *(sample.hints for sample in samples))
+        series = _series(axis, samples, lambda sample: float(sample.hints), max)
+        rows.append(Cost("hints", series, f"max {most:,}", ""))
+    if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
+        # Consecutive samples can repeat one report, so their failures can't be added up.
+        failed = any(sample.failed for sample in measured)
+        lowest = min(sample.answers_per_s for sample in measured)
+        figure = f"min {lowest:.0f}{', failures' if failed else ''}"
+        series = _series(axis, measured, lambda sample: sample.answers_per_s, min)
+        rows.append(Cost("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}"))
+    return rows
+
+
+def _split_costs(
+    scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
+) -> list[Cost]:
+    """Return additional chart rows that show the impact of a network split.
+
+    These rows apply only to clusters that elect a master and replicate every key to all nodes. The
+    regular samples count only the side with the most replicas, so the side that is cut off needs
+    its own row.
+    """
+    elects = architecture_of(scene.view) in ("failover", "majority")
+    if incident.fault != "partition" or not elects:
+        return []
+    rows: list[Cost] = []
+    cut_off, replicas = len(with_same_cause(scene, incident)), len(samples[-1].served) - 1
+    healed = incident.stage("back").began or incident.ended
+
+    def is_split(sample: ClusterSample) -> float:
+        return float(incident.began <= sample.at and (not healed or sample.at < healed))
+
+    def masters(sample: ClusterSample) -> float:
+        reigns = scene.view.court.reigns
+        return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
+
+    if 2 * cut_off < replicas:
+        series = _series(axis, samples, is_split, max)
+        rows.append(Cost(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
+    if most := int(max(map(masters, samples))):
+        series = _series(axis, samples, masters, max)
+        rows.append(Cost("masters", series, f"max {most}", "bad" if most > 1 else ""))
+    return rows
+
+
+def _series(
+    axis: TimeAxis,
+    samples: list[ClusterSample],
+    value: Callable[[ClusterSample], float],
+    worst: Callable[[float, float], float],
+) -> Series:
+    """Return the worst value in each column of the axis. A column without a sample repeats the previous one."""
+    columns: Series = [None] * axis.width
+    for sample in samples:
+        column = axis.column(max(sample.at, axis.began))
+        previous = columns[column]
+        columns[column] = value(sample) if previous is None else worst(previous, value(sample))
+    for column in range(1, axis.column(samples[-1].at) + 1):
+        if columns[column] is None:
+            columns[column] = columns[column - 1]
+    return columns

@@ -1,0 +1,472 @@
+"""The Recovery panel: the strip of stages, and what happens next.
+
+    ✓ Silent › ✓ Suspect › ✓ Dead › ▸ Hinted handoff › Re-replicate › Rejoin
+      0.30 s     0.25 s     3 ms     97 hints so far     in 5.6 s
+    Next, in 5.6 s ━━━━━╌╌╌ n3 leaves the ring.
+
+Each stage carries its own mark, because several stages can run at once and finish in any order. A narrow
+strip uses short names. If those don't fit, it shows the stages near the current one, and `…` stands for those that it leaves out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from cluster.analysis.incident_stages import Incident, IncidentStage
+from cluster.membership.members import MemberState, NodeId
+from cluster.observed import NodeRecovery, RecoveryStage
+from tui.draw.frame import Button, Frame, Jump
+from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.glyphs import SETS
+from tui.keys import BY_ACTION, offered, start_target
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.chrome.painter import fit
+from tui.screens.observed.recovery import (
+    MANUAL,
+    ROLES,
+    measured_duration,
+    measured_mark,
+    merged_stages,
+    shown_recovery,
+)
+from tui.screens.panels.forecast import Due, forecasts
+from tui.screens.panels.links import text_links
+from tui.screens.panels.stages import (
+    SHORT_TITLES,
+    StageState,
+    current_stage,
+    fault_label,
+    is_untimed,
+    precedes_polling,
+    recent_incident,
+    remedy,
+    stage_amount,
+    stage_duration,
+    stage_mark,
+    stage_state,
+    stage_terms,
+    stage_titles,
+    stages_of,
+    wait_text,
+    with_same_cause,
+)
+from tui.status.health.alarms import required_action_texts
+from tui.status.state.agreement import agreement
+from tui.status.state.observed import stage_progress
+from tui.status.text.external_systems import has_suspect_state
+from tui.status.text.incident_text import outage_and_recovery
+from tui.status.text.statements import capitalized
+from tui.view.format import duration
+from tui.view.text_width import center, text_width
+
+COUNTDOWN_COLUMNS: Final = 8
+_CHIP_ROLES: Final[dict[StageState, tuple[str, str]]] = {
+    "finished": ("title", "done.bg"),
+    "running": ("badge", "warn"),
+    "later": ("muted", "bar.bg"),
+    "skipped": ("faint", ""),
+}
+"""The text role and the background of a stage."""
+
+
+def paint_recovery_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the stages of the current incident and the next event. The panel needs 4 or 5 rows."""
+    paint_incident_panel(frame, scene, box, recent_incident(scene), tab="recovery")
+
+
+def paint_incident_panel(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, *, tab: ScreenName | None
+) -> None:
+    """Draw the Recovery panel for a given incident. If the panel is more than five rows high, each
+    extra row shows one more expected event.
+    """
+    stages, due = stages_of(scene, incident), forecasts(scene)
+    strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
+    later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
+    legend = _later_forecasts(later, box.width - 6)
+    recovery = shown_recovery(scene, incident, recent=True)
+    status, role = _status(scene, incident, merged_stages(stages, recovery) if recovery else stages)
+    running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
+    if recovery is not None and running and role != "warn":
+        status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
+    if incident is None and not running and (due or required_action_texts(scene.view, scene.now)):
+        status = []
+    inner = paint_panel(
+        frame,
+        box,
+        "Recovery",
+        tab=tab,
+        status=status,
+        status_role=role,
+        legend=[[(legend, "muted")]] if legend else (),
+        border="warn" if role == "warn" else "border",
+    )
+    if inner.width and inner.height:
+        needs_action = any(t.alarm and t.next_step for t in scene.view.troubles)
+        strip, rest = inner.split_top(strip_rows)
+        _paint_strip(frame, scene, strip, incident, stages, due, recovery)
+        if running and running[0].detail and not due and not needs_action:
+            frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
+        else:
+            paint_forecasts(frame, scene, rest, incident, stages, due)
+
+
+def paint_forecasts(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    due: list[Due],
+) -> None:
+    """Draw the expected events, one per row. If no event is expected, draw a suggested next step
+    instead.
+    """
+    for row, each in enumerate(_countdowns_first(due)[: box.height]):
+        _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, first=not row)
+    if not due:
+        _paint_next_step(frame, scene, box, incident, stages)
+
+
+def _countdowns_first(due: list[Due]) -> list[Due]:
+    return sorted(due, key=lambda each: each.left < 0)
+
+
+def _later_forecasts(due: list[Due], width: int) -> str:
+    """Summarize, for the bottom border, the forecasts that don't fit in the panel."""
+    if not due:
+        return ""
+    more = f" (+{len(due) - 1} more)" if len(due) > 1 else ""
+    texts = [f"{capitalized(due[0].when)}: {text}{more}" for text in due[0].variants]
+    return first_fitting([*texts, f"+{len(due)} more"], width)
+
+
+def _status(
+    scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
+) -> tuple[list[str], str]:
+    """Return the status text for the panel's border in several lengths, and its colour role."""
+    if incident is None and _undetected(scene):
+        return ["not detected yet"], "warn"
+    if incident is None:
+        return [f"{SETS[scene.glyphs].yes} idle"], "good"
+    if incident.ended:
+        return _outcome(scene, incident), "good" if incident.returned else "muted"
+    age = f"{duration(scene.now - incident.began)} ago"
+    numbers = [
+        str(number)
+        for number, stage in enumerate(stages, 1)
+        if (stage.state == "running" if isinstance(stage, RecoveryStage) else stage.open)
+    ]
+    position = f"stage{'s' if len(numbers) > 1 else ''} {', '.join(numbers)} of {len(stages)}"
+    event = f"{fault_label(scene, incident)} {age}"
+    return [f"{event} · {position}" if numbers else event, event, age], "warn"
+
+
+def _undetected(scene: Scene) -> NodeId | None:
+    """Return a node whose process has stopped but whose peers still consider it alive, or None."""
+    name = start_target(scene.view, None)
+    if name is None or agreement(scene.view, scene.now).state(name) is not MemberState.ALIVE:
+        return None
+    return name
+
+
+def _outcome(scene: Scene, incident: Incident) -> list[str]:
+    took, mark = duration(incident.ended - incident.began), SETS[scene.glyphs].yes
+    if incident.false_alarm:
+        result = f"{mark} responded again after {took}"
+    elif incident.interrupted:
+        result = f"failed again after {took}"
+    elif incident.returned:
+        away, recovery = outage_and_recovery([incident])
+        result = f"{mark} returned after {duration(away)}"
+        if recovery:
+            both = f"{result}, recovered {duration(recovery)} later"
+            brief = f"{mark} recovered {duration(recovery)} after its return"
+            return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark} recovered"]
+    else:
+        result = f"replaced after {took}" if incident.removed else f"ended after {took}"
+    return [f"{fault_label(scene, incident)} · {result}", result]
+
+
+class _Cell(NamedTuple):
+    number: int
+    """The index of the stage."""
+    x: int
+    width: int
+
+
+@lru_cache(maxsize=32)
+def _strip_layout(
+    titles: tuple[str, ...], states: tuple[StageState, ...], current: int, width: int
+) -> tuple[_Cell, ...]:
+    """Lay out the recovery stages side by side in one row. Only the stages whose full names fit are
+    included, and they share the spare columns.
+    """
+    last = len(titles) - 1
+
+    padding = [2 * (state != "later") for state in states]
+    """Columns that a stage with a mark needs to keep a space on each side."""
+
+    def needed(shown: list[int]) -> int:
+        ellipses = (0 not in shown) + (last not in shown)
+        padded = sum(padding[index] for index in shown) if len(shown) <= last else 0
+        return sum(len(titles[index]) + 3 for index in shown) - 1 + ellipses + padded
+
+    def importance(index: int) -> tuple[bool, bool, int, int]:
+        return states[index] == "running", states[index] != "skipped", -abs(index - current), -index
+
+    shown = sorted(range(len(titles)), key=importance, reverse=True)
+    while shown and needed(shown) > width:
+        shown.pop()
+    widths = {index: len(titles[index]) + 2 for index in sorted(shown)}
+    spare = width - needed(shown) if shown else 0
+    for index in shown:
+        if len(shown) <= last:
+            widths[index] += padding[index]
+        elif spare >= padding[index] and states[index] != "skipped":
+            widths[index] += padding[index]
+            spare -= padding[index]
+    return _place(widths, spare)
+
+
+@lru_cache(maxsize=32)
+def _tight_layout(titles: tuple[str, ...], width: int) -> tuple[_Cell, ...]:
+    """Lay out all stages compactly, with only one column for each status symbol. The result is
+    empty if they don't fit.
+    """
+    widths = {index: len(title) + 1 for index, title in enumerate(titles)}
+    spare = width - sum(widths.values()) - (len(titles) - 1)
+    return _place(widths, spare) if spare >= 0 else ()
+
+
+def _place(widths: dict[int, int], spare: int) -> tuple[_Cell, ...]:
+    """Give the spare columns to the narrowest stages, and place the stages side by side."""
+    for _ in range(spare):
+        widths[min(widths, key=widths.__getitem__)] += 1
+    cells: list[_Cell] = []
+    x = int(0 not in widths)
+    for index, columns in widths.items():
+        cells.append(_Cell(index, x, columns))
+        x += columns + 1
+    return tuple(cells)
+
+
+class _Entry(NamedTuple):
+    """One stage in the summary row of a recovery."""
+
+    stage: IncidentStage | RecoveryStage
+    title: str
+    short: str
+    state: StageState
+
+
+def _is_manual(entry: _Entry) -> bool:
+    return isinstance(entry.stage, RecoveryStage) and entry.stage.state == "manual"
+
+
+def _with_measured(entries: list[_Entry], recovery: NodeRecovery) -> list[_Entry]:
+    """Return the entries merged with the recovery stages that were measured on an external system."""
+    by_name = {e.stage.name: e for e in entries if isinstance(e.stage, IncidentStage)}
+    stages = [entry.stage for entry in entries if isinstance(entry.stage, IncidentStage)]
+    states: dict[str, StageState] = {"done": "finished", "running": "running"}
+    return [
+        by_name[stage.name]
+        if isinstance(stage, IncidentStage)
+        else _Entry(stage, stage.label, stage.label, states.get(stage.state, "later"))
+        for stage in merged_stages(stages, recovery)
+    ]
+
+
+def _measured_figure(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...], str]:
+    took, amount = measured_duration(scene, stage), stage_progress(stage)
+    if stage.state == "manual":
+        return (amount or MANUAL, "manual"), ROLES[stage.state]
+    variants = (f"{took}, {amount}" if took and amount else "", took, amount)
+    if stage.state == "running":
+        variants = (amount, amount.removesuffix(f" {stage.unit}"), took)
+    return tuple(filter(None, variants)), "warn" if stage.state == "running" else "muted"
+
+
+def _paint_strip(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    due: list[Due],
+    recovery: NodeRecovery | None,
+) -> None:
+    """Draw the recovery stages side by side in the box's first row. If the box has a second row,
+    draw each stage's caption there.
+    """
+    if not box.height:
+        return
+    entries = [
+        _Entry(stage, title, SHORT_TITLES.get(stage.name, title), stage_state(stage))
+        for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
+    ]
+    current = current_stage(stages)
+    if recovery is not None:
+        entries = _with_measured(entries, recovery)
+        if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
+            entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
+        current = max((i for i, e in enumerate(entries) if e.state == "running"), default=current)
+    titles, states = tuple(e.title for e in entries), tuple(e.state for e in entries)
+    if "running" not in states and "finished" in states:  # Keep the progress so far in view.
+        current = max(index for index, state in enumerate(states) if state == "finished")
+    # A manual stage hasn't started, but it has a mark and must stay in view.
+    marked = tuple[StageState, ...]("running" if _is_manual(e) else e.state for e in entries)
+    cells = _strip_layout(titles, marked, current, box.width)
+    gap = " "
+    is_cramped = recovery is not None and any(
+        marked[cell.number] != "later" and cell.width < len(titles[cell.number]) + 4
+        for cell in cells
+    )
+    if len(cells) < len(entries) or is_cramped:
+        short = tuple(entry.short for entry in entries)
+        roomy = _strip_layout(short, marked, current, box.width)
+        if len(roomy) == len(entries):
+            titles, cells = short, roomy
+        elif tight := _tight_layout(short, box.width):
+            titles, cells, gap = short, tight, ""
+    previous = -1
+    for index, offset, width in cells:
+        x, state = box.x + offset, states[index]
+        if index:
+            frame.text(x - 1, box.y, "›" if index == previous + 1 else "…", "faint")
+        previous = index
+        role, background = _CHIP_ROLES[state]
+        stage = entries[index].stage
+        is_measured = isinstance(stage, RecoveryStage)
+        mark = measured_mark(scene, stage) if is_measured else stage_mark(scene, stage)
+        label = f"{mark}{gap}{titles[index]}".strip().center(width)
+        frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
+        if box.height > 1:
+            variants, role = (
+                _measured_figure(scene, stage)
+                if is_measured
+                else _stage_figure(scene, incident, stage, due)
+            )
+            # A shorter variant is preferred to one that touches its neighbours.
+            figure = first_fitting(variants, width - 2) or first_fitting(variants[::-1], width)
+            frame.text(x, box.y + 1, center(figure, width), role, bold=state == "running")
+    if cells and previous < len(entries) - 1:
+        frame.text(box.x + cells[-1].x + cells[-1].width, box.y, "…", "faint")
+    target = Jump("recovery", incident.subject) if incident is not None else Button("recovery")
+    frame.hit(box.x, box.y, box.width, 1, target)
+
+
+def _stage_figure(
+    scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Due]
+) -> tuple[tuple[str, ...], str]:
+    """Return the caption that appears under a stage, in several lengths, and its colour role."""
+    if incident is None:
+        return stage_terms(scene, stage.name).captions, "faint"
+    if stage.skipped:
+        return ("not needed", "skipped"), "faint"
+    if precedes_polling(scene, incident, stage):
+        return ("not measured", "earlier"), "muted"
+    if is_untimed(stage):
+        return ("each side",), "muted"
+    if stage.began:
+        took, (amount, _) = stage_duration(scene, stage), stage_amount(stage)
+        if amount and stage.name != "rebuilt" and len(with_same_cause(scene, incident)) > 1:
+            # Other panels count the hints for all nodes of the split.
+            own = f"{amount} for {incident.subject}", f"{stage.count:,} for {incident.subject}"
+            if stage.ended:
+                return (*(f"{took}, {text}" for text in own), took), "muted"
+            return (*own, took), "warn"
+        if stage.ended:
+            return (f"{took}, {amount}" if amount else took, took), "muted"
+        return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
+    if stage.name == "back" and (action := remedy(scene, incident)):
+        return action.labels, "accent"
+    starts = (each for each in due if each.stage == stage.name and incident.subject in each.nodes)
+    return tuple(each.when for each in starts), "muted"
+
+
+def _paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bool = False) -> None:
+    """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
+    glyphs, timed = SETS[scene.glyphs], due.left >= 0
+    when = capitalized(due.when)
+    key = ""
+    if due.user and scene.takes_keys and due.user == start_target(scene.view, scene.selected):
+        key = f" Press s to start {due.user}." if offered(BY_ACTION["start"], scene) else ""
+    texts = [f"{text}.{hint}" for hint in (key, "") for text in due.variants]
+    label = f"Next, {due.when}" if first and timed else when
+    has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))
+    label = label if has_bar else f"{when}:"
+    x = frame.text(box.x, box.y, fit(label, box.width), "title", bold=True) + 1
+    if has_bar:
+        full = round(due.left * COUNTDOWN_COLUMNS)
+        x = frame.text(x, box.y, glyphs.bar * full, "warn")
+        x = frame.text(x, box.y, glyphs.ghost * (COUNTDOWN_COLUMNS - full), "border") + 1
+    if x >= box.right:
+        return
+    text = first_fitting(texts, box.right - x) or fit(texts[-1], box.right - x)
+    frame.text(x, box.y, text)
+    for start, end, jump in text_links(text, scene.view, "recovery"):
+        frame.hit(x + text_width(text[:start]), box.y, text_width(text[start:end]), 1, jump)
+
+
+def _paint_next_step(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+) -> None:
+    """Draw a line that tells the user what comes next. The line gives advice, says what the cluster
+    is waiting for, or suggests a keyboard shortcut. It is used when there are no forecasts.
+    """
+    if advice := required_action_texts(scene.view, scene.now):
+        frame.text(box.x, box.y, first_fitting(advice, box.width), "warn")
+        return
+    action = remedy(scene, incident) if incident is not None else None
+    if incident is not None and action is not None:
+        state = "Nothing is scheduled."
+        offer = f"Press |{action.key}| to" if action.key else "Select the node to"
+        variants = [f"{state} {offer} {action.command}.", f"{offer} {action.command}."]
+    elif incident is not None and not incident.ended:
+        stage = stages[current_stage(stages)]
+        wait = wait_text(stage, incident, suspects=has_suspect_state(scene.view))
+        variants = [f"Waiting for {wait}."] if wait else []
+        variants.append("Recovery is in progress.")
+    else:
+        state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
+        if name := _undetected(scene):
+            state = f"{name} {'was killed' if scene.own else 'has stopped'}, and no node has noticed yet."
+        offers = _offers(scene)
+        variants = [*(f"{state} {offer}" for offer in offers[:2]), *offers, state]
+    _paint_with_keys(frame, box, first_fitting(variants, box.width))
+
+
+def _offers(scene: Scene) -> list[str]:
+    """Return alternative texts that suggest what to try while the cluster is idle. Keyboard
+    shortcuts are enclosed in `|`.
+    """
+    if not scene.takes_keys:
+        return []
+    can_write = scene.writable and not scene.frozen
+    if offered(BY_ACTION["start"], scene):
+        steps = [f"Press |s| to start {start_target(scene.view, scene.selected)}"]
+    elif offered(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:
+        steps = [
+            "Press |k| to select a node and again to kill it",
+            "Press |k| twice to kill a node",
+        ]
+    elif offered(BY_ACTION["kill"], scene):
+        kill = f"Press |k| to kill {scene.selected}"
+        steps = [f"{kill} and watch these stages", kill]
+    else:
+        return ["Press |w| to write a key."] if can_write else []
+    if scene.tutorial and not scene.view.incidents:
+        return [f"{step}, or |t| for the tutorial." for step in steps]
+    with_write = [f"{step}, or |w| to write a key." for step in steps] if can_write else []
+    return [*with_write, *(f"{step}." for step in steps)]
+
+
+def _paint_with_keys(frame: Frame, box: Box, text: str) -> None:
+    x = box.x
+    for index, part in enumerate(text.split("|")):
+        is_key = index % 2
+        x = paint_chip(frame, x, box.y, part, "accent") if is_key else frame.text(x, box.y, part)

@@ -1,0 +1,270 @@
+"""The Recovery tab: the open incident, or else the latest one, stage by stage.
+
+The panels show the strip of stages with all forecasts, the chart, an explanation of the current stage, the
+measured claims and the other incidents. A wide terminal adds the cluster picture. A small terminal shows the chart and
+one panel with the rest, in order of importance.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incident_stages import Incident, IncidentStage
+from cluster.observed import NodeRecovery
+from tui.draw.frame import Frame, Jump
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene, clock
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.observed.recovery import paint_measured, shown_recovery
+from tui.screens.panels.forecast import NO_WRITE_LOST, MeasuredClaim, claims, forecasts
+from tui.screens.panels.stages import (
+    current_stage,
+    fault_label,
+    shown_incident,
+    stage_terms,
+    stage_titles,
+    stages_of,
+)
+from tui.screens.panels.wrapping import wrap
+from tui.screens.recovery.chart import incident_cause, paint_chart, stage_note, whole_parts
+from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
+from tui.status.text.external_systems import engine_info
+from tui.status.text.incident_text import comparable_incidents, summary, what_happened
+from tui.view.format import counted, duration
+
+FULL_WIDTH: Final = 100
+FULL_BODY_ROWS: Final = 26
+"""Size of the body from which every part has its own panel."""
+PICTURE_WIDTH: Final = 180
+PICTURE_BODY_ROWS: Final = 40
+"""Size of the body from which the cluster picture is added."""
+COST_ROWS: Final = 4
+"""Rows that the chart usually has under the stages."""
+CLAIMS_WIDTH: Final = 58
+_MEASURED_ROWS: Final = 10
+"""Rows that the measured stages keep before the chart is shown."""
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame = Frame(width, height)
+    paint_chrome(frame, scene, "recovery")
+    body, incident = body_box(width, height), shown_incident(scene)
+    stages = stages_of(scene, incident)
+    if (recovery := shown_recovery(scene, incident, recent=False)) is not None:
+        strip, rest = body.split_top(5)
+        paint_incident_panel(frame, scene, strip, incident, tab=None)
+        chart_rows = len(stages) + len(recovery.stages) + 3
+        has_chart = incident is not None and rest.height >= chart_rows + _MEASURED_ROWS
+        chart, rest = rest.split_top(chart_rows * has_chart)
+        if has_chart:
+            _paint_chart_panel(frame, scene, chart, incident, stages, recovery)
+        paint_measured(frame, scene, rest, recovery)
+        return frame
+    if body.width < FULL_WIDTH or body.height < FULL_BODY_ROWS:
+        _paint_compact(frame, scene, body, incident, stages)
+        return frame
+    strip, rest = body.split_top(4 + max(1, min(len(forecasts(scene)), body.height - 25)))
+    paint_incident_panel(frame, scene, strip, incident, tab=None)
+    chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
+    if body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS:
+        left, right = rest.split_left(rest.width - 70)
+        picture, measured = right.split_bottom(max(11, right.height - 34))
+        paint_cluster_panel(frame, scene, picture)
+        step = max(1, min(3, 1 + (left.height - chart_rows - 9) // len(stages)))
+        chart, text = left.split_top(chart_rows + (step - 1) * len(stages))
+    else:
+        step = max(1, min(3, 1 + (rest.height - chart_rows - 10) // len(stages)))
+        chart, lower = rest.split_top(min(chart_rows + (step - 1) * len(stages), rest.height - 7))
+        text, measured = lower.split_left(lower.width - min(CLAIMS_WIDTH, lower.width // 2 + 6))
+    _paint_chart_panel(frame, scene, chart, incident, stages)
+    _paint_claims(frame, scene, measured)
+    others = _other_incidents(scene, incident)
+    if incident is not None and others and text.height >= 8:
+        text, history = text.split_bottom(max(3, min(len(others) + 2, text.height - 6)))
+        _paint_incidents(frame, scene, paint_panel(frame, history, "Other incidents"), others)
+    _paint_explanation(frame, scene, text, incident, stages)
+    return frame
+
+
+def _paint_compact(
+    frame: Frame, scene: Scene, body: Box, incident: Incident | None, stages: list[IncidentStage]
+) -> None:
+    """Draw the layout for small terminals: the chart and one combined panel.
+
+    The panel shows as much as fits of the waiting stages, the forecasts, the other incidents and
+    the explanation.
+    """
+    due = forecasts(scene)
+    waits = _waits(scene, incident, stages, body.width - 4)
+    needed = 2 + max(1, len(due)) + len(waits)
+    chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
+    chart, rest = body.split_top(min(chart_rows, max(body.height - needed, body.height // 2 + 1)))
+    _paint_chart_panel(frame, scene, chart, incident, stages)
+    glyphs = SETS[scene.glyphs]
+    measured = sorted(claims(scene), key=lambda claim: claim.mark != "no")
+    legend = [[claim.shape(glyphs), (f" {claim.brief}", "muted")] for claim in measured]
+    inner = paint_panel(frame, rest, "Next", legend=legend)
+    if not inner.width or not inner.height:
+        return
+    upcoming, inner = inner.split_top(max(1, len(due)))
+    paint_forecasts(frame, scene, upcoming, incident, stages, due)
+    waiting, inner = inner.split_top(len(waits))
+    _paint_lines(frame, waiting, waits)
+    others = _other_incidents(scene, incident)
+    history, inner = inner.split_top(len(others))
+    _paint_incidents(frame, scene, history, others)
+    explanation = _explanation(scene, incident, stages)[1]
+    _paint_lines(frame, inner, _wrapped(explanation, inner))
+
+
+def _paint_chart_panel(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    incident: Incident | None,
+    stages: list[IncidentStage],
+    recovery: NodeRecovery | None = None,
+) -> None:
+    status, subtitle, legend = ["no incident yet"], "", []
+    if incident is not None:
+        causes = list(dict.fromkeys(map(incident_cause, scene.view.incidents)))
+        title = f"{fault_label(scene, incident)} at {clock(scene, incident.began, 2)}"
+        position = f"incident {causes.index(incident_cause(incident)) + 1} of {len(causes)}"
+        status = [f"{position}: {title}" if len(causes) > 1 else title, title]
+        subtitle = "on one time axis"
+        if runs := comparable_incidents(scene.view.incidents, incident):
+            legend.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
+    if (engine := engine_info(scene.view)) is not None:
+        legend.insert(0, f"Times are accurate to the poll interval of {duration(engine.every_us)}")
+    if omitted := paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery):
+        legend.insert(0, f"{counted(omitted, 'stage')} not in view")
+    entries = [[(text, "muted")] for text in legend]
+    paint_panel(frame, box, "Stages", subtitle=subtitle, status=status, legend=entries)
+
+
+def _waits(
+    scene: Scene, incident: Incident | None, stages: list[IncidentStage], width: int
+) -> list[tuple[str, str]]:
+    """Describe what an incident's recovery is waiting for. Only the last two waiting stages are
+    described. This text is needed when the chart is too narrow to show such notes.
+    """
+    if incident is None or incident.ended:
+        return []
+    lines: list[tuple[str, str]] = []
+    for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
+        if not stage.settled and (stage.wait_code or stage.waiting_on):
+            variants, role = stage_note(scene, incident, stage)
+            texts = [f"{title}: {text}" for text in variants]
+            text = first_fitting(texts, width) or whole_parts(texts[-1], width)
+            lines.append((text, role if role == "accent" else "muted"))
+    return lines[-2:]
+
+
+def _explanation(
+    scene: Scene, incident: Incident | None, stages: list[IncidentStage]
+) -> tuple[str, list[tuple[str, str]]]:
+    """Explain the current stage or the outcome of an incident. Return a title and the paragraphs
+    with their colour roles.
+    """
+    if incident is None:
+        text = (
+            "When a node stops responding, this tab follows the cluster's recovery and measures each "
+            "stage. Stages can overlap, and those that aren't needed are skipped."
+        )
+        return "How recovery works", [(text, "muted")]
+    titles, index = stage_titles(scene, stages), current_stage(stages)
+    if incident.ended:
+        outcome = f"{incident.subject} {what_happened(incident)}: {summary(incident, scene.now)}."
+        return "Outcome", [(outcome, ""), *_order_note(scene, stages, titles)]
+    text = stage_terms(scene, stages[index].name).explanation.format(node=incident.subject)
+    title = f"{'Now' if stages[index].open else 'Next'}: {titles[index]}"
+    others = [
+        (
+            f"{name}: {stage_terms(scene, stage.name).explanation.format(node=incident.subject)}",
+            "faint",
+        )
+        for stage, name in zip(stages, titles, strict=True)
+        if stage is not stages[index] and (stage.open or stage.wait_code)
+    ]
+    return title, [(text, ""), *_order_note(scene, stages, titles), *others]
+
+
+def _order_note(
+    scene: Scene, stages: list[IncidentStage], titles: list[str]
+) -> list[tuple[str, str]]:
+    """Return a note about the last recovery stage that finished out of order, if there is one."""
+    for later in reversed(range(len(stages))):
+        ended = stages[later].ended
+        for earlier, stage in enumerate(stages[:later]):
+            if ended and stage.began and not stage.skipped and (stage.ended or scene.now) > ended:
+                order = f"{titles[later]} finished before {titles[earlier]}"
+                return [(f"{order}, because the two stages run independently.", "muted")]
+    return []
+
+
+def _paint_explanation(
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
+) -> None:
+    title, paragraphs = _explanation(scene, incident, stages)
+    inner = paint_panel(frame, box, title)
+    _paint_lines(frame, inner, _wrapped(paragraphs, inner))
+
+
+def _wrapped(paragraphs: list[tuple[str, str]], box: Box) -> list[tuple[str, str]]:
+    """Wrap the paragraphs, and leave out those that don't fit completely."""
+    lines: list[tuple[str, str]] = []
+    for text, role in paragraphs:
+        rows = wrap(text, max(1, box.width), break_on_hyphens=False)
+        if lines and rows and box.height >= 7:
+            rows.insert(0, "")
+        if len(lines) + len(rows) <= box.height:
+            lines += [(row, role) for row in rows]
+    return lines
+
+
+def _paint_lines(frame: Frame, box: Box, lines: list[tuple[str, str]]) -> None:
+    for y, (text, role) in enumerate(lines[: box.height], start=box.y):
+        frame.text(box.x, y, text, role)
+
+
+def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw one guarantee and its measured result per row. If they don't all fit, violated
+    guarantees take priority.
+    """
+    measured = claims(scene)
+    if scene.view.load is not None and all(claim.text != NO_WRITE_LOST for claim in measured):
+        measured.insert(
+            0, MeasuredClaim("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
+        )
+    violated = sum(claim.mark == "no" for claim in measured)
+    status = [f"{violated} failing"] if violated else []
+    inner = paint_panel(frame, box, "Checks", subtitle="measured", status=status, status_role="bad")
+    if len(measured) > inner.height:
+        measured.sort(key=lambda claim: claim.mark != "no")
+    if not measured:
+        _paint_lines(frame, inner, [(fit("Nothing has been measured yet.", inner.width), "faint")])
+    for y, claim in enumerate(measured[: inner.height], start=inner.y):
+        mark, role = claim.shape(SETS[scene.glyphs])
+        x = frame.text(inner.x, y, mark, role, bold=True) + 1
+        figure_role = role if claim.mark in ("no", "open") else "muted"
+        if x + len(claim.text) + len(claim.figure) < inner.right:
+            frame.text(x, y, claim.text, bold=claim.text == NO_WRITE_LOST)
+            frame.right(inner.right, y, claim.figure, figure_role)
+        else:
+            frame.text(x, y, fit(claim.brief, inner.right - x), figure_role)
+
+
+def _other_incidents(scene: Scene, shown: Incident | None) -> list[Incident]:
+    return [incident for incident in scene.view.incidents if incident is not shown]
+
+
+def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incident]) -> None:
+    """Draw the latest incidents that fit. A click on a time goes to the end of that incident."""
+    for y, incident in enumerate(incidents[max(0, len(incidents) - box.height) :], start=box.y):
+        x = frame.text(box.x, y, clock(scene, incident.began, 0), "faint")
+        frame.hit(box.x, y, x - box.x, 1, Jump("recovery", incident.subject, at=incident.ended))
+        text = f"{incident.subject} {what_happened(incident)}: {summary(incident, scene.now)}"
+        frame.text(x + 2, y, whole_parts(text, box.right - x - 2), "" if incident.ended else "warn")

@@ -1,0 +1,277 @@
+"""The panel "Where does a key live?": the steps from a key to its replicas, and the quorums."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId
+from cluster.snapshot import RingTable
+from tui.draw.cluster_drawing import KEY_MARK
+from tui.draw.frame import Frame
+from tui.draw.node_box import NodeBox, node_colours
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.scene import Scene
+from tui.screens.panels.ring_state import RingState, node_labels, ring_state, shorten, stand_ins
+from tui.screens.panels.wrapping import wrap
+from tui.status.health.masters import architecture_of
+from tui.status.state.placement import Location, fallbacks, hash_tag, quorums, slot_range
+from tui.status.text.external_systems import unavailable_reason
+from tui.view.format import counted, joined
+from tui.view.text_width import text_width
+
+TITLE: Final = "Where does a key live?"
+_FALLBACKS_MAX: Final = 3
+_HEADING_WIDTH: Final = 11
+_ARROW: Final = " ─▶ "
+_WITH_MASTER: Final = {
+    "single": "The master stores every key, so its failure stops the cluster.",
+    "primary": "The master forwards each request to the one worker that stores the key.",
+    "failover": "Every node stores every key, and the master orders the writes.",
+    "majority": "Every node stores every key. A write succeeds once a majority has it.",
+}
+
+
+class _Chip(NamedTuple):
+    text: str
+    role: str = "title"
+    fill: str = "bar.bg"
+    node: NodeId | None = None
+
+
+class _Step(NamedTuple):
+    heading: str
+    chips: list[_Chip]
+    derived: bool = True
+    """Whether the step is computed from the previous one, which an arrow shows."""
+
+    @property
+    def width(self) -> int:
+        return max(len(self.heading), sum(text_width(chip.text) + 1 for chip in self.chips) - 1)
+
+
+def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location | None) -> None:
+    state = ring_state(scene)
+    ring = state.table
+    offer = ["/ find a key", "/ key"] if ring is not None and scene.takes_keys else []
+    title = first_fitting([TITLE, "Key"], box.width - 4)
+    inner = paint_panel(frame, box, title, status=offer)
+    if inner.width < 20 or inner.height < 1:
+        return
+    if ring is None or location is None:
+        _paint_wrapped(frame, inner, [_why_no_table(scene)], "muted")
+        return
+    steps = _steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
+    spare_row = inner.height >= 9
+    across = _fit_across(steps, inner.width)
+    if not across and location.key and inner.height >= 7:
+        # A long key gets a row of its own, and the mark stands for it in the steps.
+        mark = steps[0]._replace(chips=[_Chip(f" {KEY_MARK} ", "badge", "accent")])
+        if across := _fit_across([mark, *steps[1:]], inner.width):
+            _paint_chips(frame, inner.x, inner.y, steps[0].chips, inner.right)
+            spare_row = True
+    if across and inner.height >= 4:
+        rest = inner.split_top(spare_row)[1]
+        _paint_across(frame, rest, across)
+        rest = rest.split_top(3 if rest.height >= 7 else 2)[1]
+    else:
+        rest = _paint_down(frame, inner, steps)
+    note, role = _note(scene, state, ring, location)
+    rules = _rules(scene, state, ring, location)
+    fits = all(len(term) + len(text) + 2 <= rest.width for term, text in rules)
+    if rules and fits and len(rules) < rest.height:
+        for y, (term, text) in enumerate(rules, start=rest.y):
+            frame.text(frame.text(rest.x, y, term, "title", bold=True) + 2, y, text)
+        rest = rest.split_top(len(rules) + (rest.height > len(rules) + 1))[1]
+    elif role == "muted" and state.has_ring and not ring.led:
+        note = _rules_in_short(scene, ring) or note
+    _paint_wrapped(frame, rest, note, role)
+
+
+def _paint_wrapped(frame: Frame, box: Box, variants: list[str], role: str) -> None:
+    """Draw the first of several alternative sentences that fits in the box after wrapping."""
+    wrapped = (wrap(text, box.width) for text in variants)
+    for y, line in enumerate(next((w for w in wrapped if len(w) <= box.height), []), start=box.y):
+        frame.text(box.x, y, line, role)
+
+
+def _why_no_table(scene: Scene) -> str:
+    if missing := unavailable_reason(scene.view, "ring"):
+        return missing
+    reported = any(node.ring is not None and node.ring.owners for node in scene.view.nodes.values())
+    return "Every member stores every key." if reported else "No node has reported its ring yet."
+
+
+def _steps(
+    scene: Scene, state: RingState, ring: RingTable, location: Location, key_width: int
+) -> list[_Step]:
+    labels = node_labels(tuple(state.states), 10)
+
+    def chip(name: NodeId) -> _Chip:
+        condition = state.conditions[name]
+        symbol = " " if condition == "up" else state.states[name].glyph(scene.glyphs)
+        return _Chip(f"{symbol}{labels[name]} ", *node_colours(NodeBox(name, "", condition)), name)
+
+    steps: list[_Step] = []
+    if location.key:
+        key = _Chip(f" {KEY_MARK} {shorten(location.key, key_width)} ", "badge", "accent")
+        digits = f" {location.hash:0{4 if ring.slots else 8}x} "
+        steps += [_Step("key", [key]), _Step("CRC16" if ring.slots else "hash", [_Chip(digits)])]
+    replicas = [chip(name) for name in location.replicas]
+    if not ring.slots:
+        steps.append(_Step("partition", [_Chip(f" {location.partition} ")]))
+    elif location.key:
+        steps.append(_Step("slot", [_Chip(f" {location.slot} ")]))
+    else:
+        steps.append(_Step("slots", [_Chip(f" {slot_range(ring, location.partition)} ")]))
+    if ring.led:
+        steps.append(_Step("master", replicas[:1] or [_Chip(" none ", "badge", "bad")]))
+        return [*steps, _Step("replicas", replicas[1:], derived=False)] if replicas[1:] else steps
+    steps.append(_Step("replicas", replicas))
+    if state.has_ring and (spare := fallbacks(ring, location.partition)):
+        active = stand_ins(state, location)
+        chips = [
+            _Chip(
+                chip(name).text,
+                *(("badge", "warn") if name in active else ("muted", "bar.bg")),
+                name,
+            )
+            for name in spare[:_FALLBACKS_MAX]
+        ]
+        steps.append(_Step("fallbacks", chips, derived=False))
+    return steps
+
+
+def _fit_across(steps: list[_Step], width: int) -> list[_Step]:
+    """Fit the steps that lead from a key to its replicas into one row. Fallback nodes are omitted
+    if necessary. Return an empty list if the steps still don't fit.
+    """
+    last = steps[-1]
+    for count in range(len(last.chips), 0, -1):
+        fitted = [*steps[:-1], last._replace(chips=last.chips[:count])]
+        gaps = sum(len(_ARROW) if step.derived else 2 for step in fitted[1:])
+        if gaps + sum(step.width for step in fitted) <= width:
+            return fitted
+        if last.heading != "fallbacks":
+            break
+    return []
+
+
+def _paint_chips(frame: Frame, x: int, y: int, chips: list[_Chip], end: int) -> None:
+    for index, chip in enumerate(chips):
+        more = f"+{len(chips) - index}"
+        if x + text_width(chip.text) + (len(more) + 1 if index < len(chips) - 1 else 0) > end:
+            frame.text(x, y, first_fitting([more], end - x), "muted")
+            return
+        frame.text(x, y, chip.text, chip.role, bg=chip.fill, bold=chip.role != "muted")
+        if chip.node is not None:
+            frame.hit(x, y, text_width(chip.text), 1, chip.node)
+        x += text_width(chip.text) + 1
+
+
+def _paint_across(frame: Frame, box: Box, steps: list[_Step]) -> None:
+    x = box.x
+    for index, step in enumerate(steps):
+        if index:
+            x = frame.text(x, box.y + 1, _ARROW if step.derived else "  ", "muted")
+        frame.text(x, box.y, step.heading, "muted")
+        _paint_chips(frame, x, box.y + 1, step.chips, box.right)
+        x += step.width
+
+
+def _paint_down(frame: Frame, box: Box, steps: list[_Step]) -> Box:
+    """Draw a step per row, with arrows between them if there is room. Return the remaining rows."""
+    pitch = 2 if box.height > 2 * len(steps) else 1
+    x = box.x + _HEADING_WIDTH
+    for index, step in enumerate(steps[: box.height]):
+        y = box.y + index * pitch
+        if index and pitch == 2 and step.derived:
+            frame.text(x + 1, y - 1, "↓", "faint")
+        frame.text(box.x, y, step.heading, "muted")
+        _paint_chips(frame, x, y, step.chips, box.right)
+    return box.split_top(len(steps) * pitch)[1]
+
+
+def _rules(
+    scene: Scene, state: RingState, ring: RingTable, location: Location
+) -> list[tuple[str, str]]:
+    """Return the terms that decide where a key is stored, each with its meaning."""
+    if ring.slots:
+        rules = [("slot", f"The key's CRC16 modulo {ring.slots:,}.")]
+        tag = hash_tag(location.key)
+        if tag != location.key:
+            return [*rules, (" tag", f"Only the hash tag {{{shorten(tag, 16)}}} is hashed.")]
+        return [*rules, (" tag", "Keys with the same {tag} share a slot.")]
+    write, read = quorums(scene.view)
+    if not state.has_ring or not write:
+        return []
+    return [
+        (f"N = {ring.replicas}", f"Each key is stored on {counted(ring.replicas, 'node')}."),
+        (f"W = {write}", f"A write succeeds once it is on {counted(write, 'disk')}."),
+        (f"R = {read}", f"A read waits for {counted(read, 'node')} and merges the versions."),
+    ]
+
+
+def _rules_in_short(scene: Scene, ring: RingTable) -> list[str]:
+    write, read = quorums(scene.view)
+    figures = f"N = {ring.replicas}   W = {write}   R = {read}"
+    return [figures] if write else []
+
+
+def _note(
+    scene: Scene, state: RingState, ring: RingTable, location: Location
+) -> tuple[list[str], str]:
+    """Describe the current state of a key's partition. Return the sentence in several lengths, and
+    its colour role.
+    """
+    down = [name for name in location.replicas if state.conditions[name] == "down"]
+    subject = f"{joined(down)} {'is' if len(down) == 1 else 'are'} down"
+    if ring.led:
+        return _note_on_slots(ring, location, down)
+    if not state.has_ring:
+        if down:
+            return [f"{subject}."], "warn"
+        return [_WITH_MASTER.get(architecture_of(scene.view), "")], "muted"
+    sides = [side for side in state.judged.parted if not set(side).isdisjoint(location.replicas)]
+    if len(sides) > 1:
+        short = "The split divides the replicas."
+        return [f"{short} They can diverge until it heals.", short], "warn"
+    if state.judged.parted:
+        short = "The replicas are on one side."
+        return [f"{short} Fallbacks serve the other side.", short], "warn"
+    if active := list(stand_ins(state, location)):
+        keeps = f"{joined(active)} {'keeps' if len(active) == 1 else 'keep'}"
+        long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."
+        return [long, f"{subject}; {keeps} hints.", f"{subject}."], "warn"
+    if down:
+        return [f"{subject}, and no fallback is up.", f"{subject}."], "warn"
+    if len(ring.members) == len(location.replicas):
+        return ["Every node is a replica, so there is no fallback."], "muted"
+    return ["If a replica is down, the first fallback keeps its writes."], "muted"
+
+
+def _note_on_slots(
+    ring: RingTable, location: Location, down: list[NodeId]
+) -> tuple[list[str], str]:
+    """Describe the state of a partition that consists of hash slots. Return the sentence in several
+    lengths, and its colour role.
+
+    The partition table records one master per partition, the one that owns most of its slots. The
+    description is therefore inexact where two slot ranges meet.
+    """
+    if not location.replicas:
+        return ["Some of these slots have no master."], "bad"
+    if location.replicas[0] in down:
+        return [f"The master {down[0]} is down.", "The master is down."], "bad"
+    neighbours = ring.owners[max(0, location.partition - 1) : location.partition + 2]
+    others = {ring.members[row[0]] for row in neighbours if row} - {location.replicas[0]}
+    slots = slot_range(ring, location.partition)
+    if others:
+        other = joined(sorted(others))
+        return [
+            f"Some of slots {slots} may belong to {other}.",
+            f"Or on {other}: a range ends here.",
+        ], "warn"
+    return [
+        f"This is the master of most or all of slots {slots}.",
+        f"Master of slots {slots}.",
+    ], "muted"

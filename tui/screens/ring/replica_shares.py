@@ -1,0 +1,209 @@
+"""The panel "Replicas per node": each node's share of the ring, and the data that is being moved."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.config import PROFILES
+from cluster.membership.members import NodeId
+from cluster.snapshot import RingTable, TransferRow
+from cluster.store.ring import build_ring
+from tui.draw.frame import Frame, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.ring_state import RingState, node_labels, ring_state, rows_to_show
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.detail_labels import display_label
+from tui.status.state.agreement import watched
+from tui.status.state.placement import partitions_by_node, partitions_led
+from tui.status.text.external_systems import nodes_not_replicating, reports
+from tui.status.text.finding_text import headline
+from tui.view.format import counted, duration, joined, size
+from tui.view.model import NodeView
+from tui.view.text_width import text_width
+
+_FIGURES_WIDTH: Final = 12
+_FORECAST_MEMBERS_MAX: Final = 32
+"""Computing the next ring of a larger cluster would delay a frame."""
+_NOTE_ROWS: Final = 2
+"""Rows below the bars that are kept for notes, even if not every node then gets a bar."""
+
+Note = tuple[str, str]
+"""A sentence and its colour role."""
+
+
+def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    state = ring_state(scene)
+    ring = state.table
+    if ring is None:
+        return
+    owned = partitions_by_node(ring)
+    total = sum(map(len, owned.values()))
+    status = [f"{total} in all, mean {total / max(1, len(owned)):.1f}", f"{total} in all"]
+    title = "Slots per node" if ring.slots else "Replicas per node"
+    inner = paint_panel(frame, box, title, status=[] if ring.slots else status)
+    if inner.width < 26 or inner.height < 1:
+        return
+    members = [name for name in state.states if name in owned]
+    after = _loads_after_removal(scene, state, ring)
+    if inner.height >= len(members) + _NOTE_ROWS + 2:
+        inner = inner.split_top(1)[1]
+    rows = inner.height - (_NOTE_ROWS if inner.height > len(members) or inner.height > 6 else 0)
+    rows = max(rows, min(len(members), inner.height - 1))
+    used = _paint_bars(frame, scene, inner._replace(height=rows), ring, members, after)
+    rest = inner.split_top(used + (inner.height > used + _NOTE_ROWS))[1]
+    notes = [*_forecast(ring, after), *_activity(scene)]
+    _paint_notes(
+        frame, rest, [*notes, *_selected(scene, state), *(() if notes else _at_rest(ring))]
+    )
+
+
+def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dict[NodeId, int]:
+    """Predict how many replicas each node will own after the dead nodes are removed from the ring.
+    The prediction is made only while a removal is pending.
+    """
+    staying = tuple(name for name in ring.members if state.states[name].word != "dead")
+    profile = next((node.profile for node in scene.view.nodes.values() if node.profile), "")
+    config = next((config for name, config in PROFILES.items() if name == profile), None)
+    due = len(staying) < len(ring.members) < min(2 * len(staying), _FORECAST_MEMBERS_MAX + 1)
+    if not due or config is None or profile == "lesson" or ring.led or state.judged.parted:
+        return {}
+    return build_ring(staying, ring.partitions, ring.replicas, config.ring.load_slack).load()
+
+
+def _paint_bars(
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    ring: RingTable,
+    members: list[NodeId],
+    after: dict[NodeId, int],
+) -> int:
+    """Draw a bar per node, and return the number of rows used."""
+    state, owned = ring_state(scene), partitions_by_node(ring)
+    names = rows_to_show(scene, members, box.height, ())
+    labels = node_labels(ring.members, 10)
+    left = box.x + max(map(text_width, labels.values()), default=0) + 1
+    room = box.right - left - _FIGURES_WIDTH - 1
+    most = max([1, *map(len, owned.values()), *after.values()])
+    block = "#" if scene.glyphs == "ascii" else "▇" if scene.glyphs == "braille" else "█"
+    for y, name in enumerate(names, start=box.y):
+        count, node = len(owned[name]), scene.view.nodes.get(name)
+        down, selected = state.conditions[name] == "down", name == scene.selected
+        complete = max(0, count - (node.filling if node is not None and not down else 0))
+        solid, expected = (round(room * n / most) for n in (complete, after.get(name, count)))
+        frame.text(box.x, y, labels[name], "bad" if down else "title", bold=True)
+        if down:
+            frame.text(left, y, SETS[scene.glyphs].ghost * solid, "bad")
+        else:
+            x = frame.text(left, y, block * solid, "selection" if selected else "band")
+            frame.text(x, y, (block if scene.colour else "▒") * (expected - solid), "warn")
+        figures = _figures(ring, name, complete, after)
+        frame.runs(box.right - sum(len(text) for text, _ in figures), y, figures)
+        frame.hit(box.x, y, box.width, 1, name)
+    if len(names) == len(members):
+        return len(names)
+    hidden = [len(owned[name]) for name in set(members).difference(names)]
+    more = counted(len(hidden), "more node")
+    variants = [more] if ring.slots else [f"{more} with {min(hidden)} to {max(hidden)} each", more]
+    frame.text(left, box.y + len(names), first_fitting(variants, box.right - left), "faint")
+    return len(names) + 1
+
+
+def _figures(ring: RingTable, name: NodeId, complete: int, after: dict[NodeId, int]) -> StyledText:
+    owned = partitions_by_node(ring)
+    count = len(owned[name])
+    if ring.led:
+        role = "master" if partitions_led(ring)[name] else "replica"
+        return [(f"{count / ring.partitions:.0%} ", ""), (f"{role:<7}", "muted")]
+    if after and name not in after:
+        return [(f"{count} {'→ 0':<7}", "bad")]
+    if after:
+        return [(f"{count} ", ""), (f"{after[name] - count:<+7}", "warn")]
+    if complete < count:
+        return [(f"{complete} ", ""), (f"{f'of {count}':<7}", "warn")]
+    total = sum(len(owners) for owners in ring.owners)
+    return [(f"{count} ", ""), (f"{count / total:>7.1%}", "muted")]
+
+
+def _paint_notes(frame: Frame, box: Box, notes: list[Note]) -> None:
+    """Draw as many complete notes as fit. If a row is left over, show how many notes were omitted."""
+    y = box.y
+    for index, (text, role) in enumerate(notes):
+        lines = wrap(text, box.width)
+        reserve = 0 < index < len(notes) - 1
+        if y + len(lines) + reserve > box.bottom:
+            if y < box.bottom and index:
+                frame.text(box.x, y, f"and {len(notes) - index} more", "faint")
+            return
+        for line in lines:
+            frame.text(box.x, y, line, role)
+            y += 1
+
+
+def _forecast(ring: RingTable, after: dict[NodeId, int]) -> list[Note]:
+    dead = [name for name in ring.members if after and name not in after]
+    if not dead:
+        return []
+    count = sum(len(partitions_by_node(ring)[name]) for name in dead)
+    text = f"Unless {joined(dead)} {'returns' if len(dead) == 1 else 'return'} in time, "
+    if len(after) < ring.replicas:
+        return [(f"{text}the ring shrinks to {counted(len(after), 'node')}.", "")]
+    return [(f"{text}the others take over {counted(count, 'replica')}.", "")]
+
+
+def _activity(scene: Scene) -> list[Note]:
+    """Return notes on current replication activity. The notes cover partition transfers, stored
+    hints, and any problems that an external system reports.
+    """
+    view = scene.view
+    notes: list[Note] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
+    running = [node for node in view.nodes.values() if node.process != "gone"]
+    stalled = nodes_not_replicating(view)
+    notes += [(_transfer(n), "warn") for n in running if n.filling and n.name not in stalled]
+    hints: dict[NodeId, list[tuple[NodeId, int, int]]] = {}
+    for node in running:
+        if not view.troubles:
+            notes += [
+                (f"{node.name} {display_label(k)}: {v}", "warn")
+                for k, v in node.extras
+                if "moves" in k
+            ]
+        for queue in node.hints:
+            if queue.count:
+                hints.setdefault(queue.target, []).append((node.name, queue.count, queue.oldest_at))
+    for target, queues in hints.items():
+        holders, counts, times = zip(*queues, strict=True)
+        age = duration(max(0, scene.now - min(times)))
+        waiting = f"{counted(sum(counts), 'hint')} for {target} on {joined(holders, 4)}"
+        notes.append((f"{waiting}; the oldest is {age} old.", "warn"))
+    return notes
+
+
+def _transfer(node: NodeView) -> str:
+    text = f"{node.name} is receiving {counted(node.filling, 'partition')}"
+    running: list[TransferRow] = [t for t in node.transfers.values() if t.state == "running"]
+    if sources := sorted({row.source for row in running if row.source}):
+        rate = sum(row.rate for row in running)
+        return f"{text} from {joined(sources, 3)}{f' at {size(rate)}/s' if rate else ''}."
+    return f"{text} and waits for {node.waiting_on}." if node.waiting_on else f"{text}."
+
+
+def _selected(scene: Scene, state: RingState) -> list[Note]:
+    node = scene.view.nodes.get(scene.selected) if scene.selected else None
+    if node is None or node.name not in state.states:
+        return []
+    text = f"{node.name} is {state.states[node.name].said}"
+    if state.states[node.name].well and watched(scene.view, node.name):
+        text += f" and stores {counted(node.keys, 'key')}" if reports(scene.view, "keys") else ""
+    return [(f"{text}.", "muted")]
+
+
+def _at_rest(ring: RingTable) -> list[Note]:
+    if ring.led:
+        return [("A replica copies all slots of its master.", "muted")]
+    if len(ring.members) <= ring.replicas:
+        return [("Every node has a replica of every partition.", "muted")]
+    text = "Partitions are scattered, so all nodes share a failed node's work."
+    return [(text, "muted")]

@@ -1,0 +1,133 @@
+"""The Ring tab: the cluster picture, the key lookup, the Ownership table and the replicas per node.
+
+Everything is drawn from the ownership table that the nodes report. If their tables differ, the most
+common one is drawn, and the picture's border says how many nodes use another.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting
+from tui.draw.ring_band import swatch
+from tui.scene import ON_STAGE, Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.events.screen import paint_events_panel
+from tui.screens.observed.ring_screen import paint_rings
+from tui.screens.panels.cluster_picture import (
+    ClusterSummary,
+    legend,
+    paint_border,
+    paint_picture,
+    paint_ring_panel,
+    summarise,
+    table_conflict,
+)
+from tui.screens.panels.node_roles import paint_roles_panel
+from tui.screens.panels.ownership import ownership_size, paint_ownership
+from tui.screens.panels.ring_state import marked_location, ring_state
+from tui.screens.ring.key_lookup import paint_lookup_panel
+from tui.screens.ring.replica_shares import paint_shares_panel
+from tui.status.state.observed import shown_ring
+from tui.status.state.placement import Location, locate_partition
+from tui.view.format import share_of_keys
+
+_TWO_COLUMNS: Final = 72
+"""Width from which the key lookup fits beside the picture."""
+_SIDE_COLUMN: Final = 112
+"""Width from which all other panels fit beside the picture."""
+_WIDE: Final = 160
+"""Width from which the Ownership table spans the screen again, with two cells per partition."""
+_ALL_PANELS_ROWS: Final = 18
+_TALL: Final = 26
+_LOOKUP_ROWS: Final = 11
+_COUNT_ROWS: Final = 3
+_NOTE_ROWS: Final = 6
+_EVENT_ROWS: Final = 8
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame, body = Frame(width, height), body_box(width, height)
+    if (named := shown_ring(scene.view, scene.now, scene.ring)) is not None:
+        paint_rings(frame, scene, body, named)
+    elif width < _TWO_COLUMNS or body.height < _ALL_PANELS_ROWS or scene.source == ON_STAGE:
+        _paint_reduced(frame, scene, body)
+    else:
+        _paint_panels(frame, scene, body)
+    paint_chrome(frame, scene, "ring")
+    return frame
+
+
+def _paint_reduced(frame: Frame, scene: Scene, body: Box) -> None:
+    """Draw the Ring tab for slides and small screens. The tab shows the cluster picture with
+    message arrows. If there is room, it also shows the number of replicas per node.
+    """
+    state = ring_state(scene)
+    rows = min(len(state.states), 8) + 3
+    if body.width >= _TWO_COLUMNS:
+        picture, details = body.split_left(min(body.width * 11 // 20, 2 * body.height + 14))
+    else:
+        picture, details = body.split_bottom(rows if body.height >= rows + 13 else 0)
+    paint_ring_panel(frame, scene, picture, tab=None)
+    (paint_shares_panel if state.has_ring else paint_roles_panel)(frame, scene, details)
+
+
+def _paint_panels(frame: Frame, scene: Scene, body: Box) -> None:
+    state, location = ring_state(scene), marked_location(scene)
+    if location is None and state.table is not None:
+        location = locate_partition(state.table, 0)  # An example, until there is a key.
+    table_width, table_rows = ownership_size(scene)
+    roomy = body.width >= _SIDE_COLUMN and body.height >= _TALL
+    if state.table is None:
+        picture, side = body.split_left(body.width // 2)
+        lookup, ownership = side.split_top(5)
+        ownership, details = ownership._replace(height=0), ownership
+    elif roomy and body.width < _WIDE:
+        picture, side = body.split_left(
+            body.width - (table_width if 70 < table_width <= 74 else 70)
+        )
+        lookup, rest = side.split_top(_LOOKUP_ROWS if table_rows <= 10 else _LOOKUP_ROWS - 2)
+        ownership, details = rest.split_top(min(table_rows + 1, rest.height - 7))
+    else:
+        top, ownership = body.split_bottom(min(table_rows + roomy, body.height * 2 // 5))
+        picture, side = top.split_left(min(body.width * 19 // 40, 2 * top.height + 12))
+        lookup, details = side.split_top(_LOOKUP_ROWS if side.height >= 18 else side.height)
+    _paint_ring(frame, scene, picture, location)
+    paint_lookup_panel(frame, scene, lookup, location)
+    paint_ownership(frame, scene, ownership, location)
+    details_rows = table_rows + (_NOTE_ROWS if state.has_ring else 0)
+    if details.height >= details_rows + _EVENT_ROWS:
+        details, events = details.split_top(details_rows)
+        paint_events_panel(frame, scene, events)
+    (paint_shares_panel if state.has_ring else paint_roles_panel)(frame, scene, details)
+
+
+def _paint_ring(frame: Frame, scene: Scene, box: Box, location: Location | None) -> None:
+    """Draw the cluster picture without message arrows. A tall panel also lists how many partitions
+    are in each state.
+    """
+    summary = summarise(scene)
+    counted = bool(summary.entries) and box.height >= _TALL
+    entries = table_conflict(scene) if counted else legend(scene, summary, location)
+    paint_border(frame, box, summary, entries, None)
+    picture, counts = box.inset(1, 1).split_bottom(_COUNT_ROWS if counted else 0)
+    paint_picture(frame, scene, picture, summary, location, numbered=True)
+    _paint_counts(frame, scene, counts.inset(1, 0), summary)
+
+
+def _paint_counts(frame: Frame, scene: Scene, box: Box, summary: ClusterSummary) -> None:
+    ring = ring_state(scene).table
+    if ring is None:
+        return
+    for y, entry in zip(range(box.y, box.bottom), summary.entries, strict=False):
+        count, unit = f"{entry.partitions:>{len(str(ring.partitions))}}", "partitions"
+        if ring.slots:
+            share = share_of_keys(ring, entry.partitions).split()[0].replace("all", "100%")
+            count, unit = f"{share:>4}", "of slots"
+        x = frame.text(box.x, y, *swatch(entry.arc, scene.glyphs)) + 1
+        x = frame.text(x, y, count, "title" if entry.partitions else "faint", bold=True) + 1
+        variants = [f"{unit} {entry.long}", entry.long, entry.short]
+        text = first_fitting(variants[y > box.y :], box.right - x)
+        frame.text(x, y, text, "" if entry.partitions else "faint")

@@ -1,0 +1,256 @@
+"""The panels beside the lanes of the Rooms tab: the room list, the selected room, and recent moves."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from heapq import nlargest
+from typing import Final
+
+from cluster.facts import Fact, RoomExited
+from tui.draw.frame import ROOM, Frame, StyledText
+from tui.draw.panel import Box, paint_panel
+from tui.fold.fold import describe_fact
+from tui.glyphs import SETS
+from tui.scene import Scene, clock
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.parts import TONE_ROLE, matches_filter
+from tui.screens.panels.wrapping import wrap
+from tui.status.health.rooms import (
+    check_rooms,
+    home_of,
+    is_instance_running,
+    is_recovering,
+    moving_now,
+    room_host_liveness,
+)
+from tui.status.state.agreement import agreement
+from tui.view.format import counted, duration, joined, latency, listed, size
+from tui.view.model import Memo, RoomPlace, RoomsRecovery, RoomView
+
+HANDOFFS_US: Final = 60_000_000
+"""Microseconds for which a completed handoff counts towards the statistics."""
+_EVENTS_MAX: Final = 64
+_MINUTE_US: Final = 60_000_000
+_SORTED_ROOMS: Final = Memo[list[RoomView]](2)
+_RECENT_FACTS: Final = Memo[list[Fact]](2)
+
+
+def _paint_lines(frame: Frame, box: Box, lines: Sequence[StyledText]) -> None:
+    for y, line in enumerate(lines[: box.height], box.y):
+        x = box.x
+        for text, role in line:
+            if x < box.right:
+                x = frame.text(x, y, fit(text, box.right - x), role, bold=role == "title")
+
+
+def _event_lines(scene: Scene, facts: Sequence[Fact], box: Box) -> list[StyledText]:
+    """Describe the newest facts that fit into the box, oldest first. Long texts are wrapped."""
+    lines: list[StyledText] = []
+    for fact in reversed(facts):
+        phrase = describe_fact(fact)
+        # The merge of a duplicate instance has its own line, which names the other node.
+        is_merged = isinstance(fact.payload, RoomExited) and fact.payload.why == "lost"
+        if phrase is None or fact.at > scene.now or is_merged:
+            continue
+        time, node = clock(scene, fact.at, 0), f" {fact.node} "
+        indent = len(time) + len(node)
+        first, *rest = wrap(phrase.text, max(8, box.width - indent)) or [""]
+        if len(lines) + 1 + len(rest) > box.height:
+            break
+        role = TONE_ROLE[phrase.tone]
+        continued: list[StyledText] = [[(" " * indent + text, role)] for text in rest]
+        lines[:0] = [[(time, "muted"), (node, "title"), (first, role)], *continued]
+    return lines
+
+
+def _duplicates(scene: Scene) -> set[str]:
+    return {room.name for room in check_rooms(scene.view, scene.now).twice}
+
+
+def _state(scene: Scene, place: RoomPlace, *, node_up: bool, duplicate: bool) -> tuple[str, str]:
+    glyphs = SETS[scene.glyphs]
+    if not node_up:
+        return f"{glyphs.silent} node down", "bad"
+    if duplicate and place.state == "serving":
+        return "2 duplicate", "bad"
+    if place.outrun:
+        return f"{glyphs.left} superseded", "warn"
+    if place.state == "serving":
+        return f"{glyphs.alive} running", "good"
+    if place.state == "failed":
+        return f"{glyphs.dead} failed", "bad"
+    if place.state == "moving":
+        return f"{glyphs.here} moving", "accent"
+    return f"{glyphs.joining} starting", "warn"
+
+
+# --- the list --------------------------------------------------------------------------------------
+
+
+def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw one row per room, ordered by node and ring position, and keep the selection visible."""
+    view, by_name = scene.view, scene.view.rooms.by_name
+
+    def node_of(room: RoomView) -> str:
+        return room.places[0].node if room.places else ""
+
+    def matching() -> list[RoomView]:
+        kept = (
+            r for r in by_name.values() if matches_filter(scene.filter, f"{node_of(r)} {r.name}")
+        )
+        return sorted(kept, key=lambda room: (len(node_of(room)), node_of(room), room.spot))
+
+    rooms = _SORTED_ROOMS.get(by_name, scene.filter, matching)
+    rows = max(0, box.height - 3)
+    position = next((i for i, room in enumerate(rooms) if room.name == scene.room), 0)
+    start = max(0, min(position - rows // 2, len(rooms) - rows))
+    shown = rooms[start : start + rows]
+    status = f"{start + 1:,}-{start + len(shown):,} of {len(rooms):,}" if shown else ""
+    hint: StyledText = [
+        ("< >" if scene.glyphs == "ascii" else "← →", "accent"),
+        (" select a room", "muted"),
+    ]
+    inner = paint_panel(
+        frame, box, "Rooms", status=(status,), legend=[hint] if scene.takes_keys else ()
+    )
+    if not shown:
+        return
+    node_x, state_x = inner.right - 35, inner.right - 28
+    for x, heading in ((inner.x, "room"), (node_x, "node"), (state_x, "state")):
+        frame.text(x, inner.y, heading, "muted")
+    frame.right(inner.right - 9, inner.y, "token", "muted")
+    frame.right(inner.right, inner.y, "uptime", "muted")
+    up = room_host_liveness(view, scene.now, agreement(view, scene.now))
+    duplicates = _duplicates(scene)
+    for y, room in enumerate(shown, inner.y + 1):
+        bg = "selected.bg" if room.name == scene.room else ""
+        if bg:
+            marker = SETS[scene.glyphs].here.ljust(inner.width + 2)
+            frame.text(inner.x - 1, y, marker, "selection", bg=bg, bold=True)
+        frame.hit(inner.x, y, inner.width, 1, ROOM + room.name)
+        frame.text(inner.x, y, fit(room.name, node_x - inner.x - 1), "title", bg=bg, bold=bool(bg))
+        running = [place for place in room.places if is_instance_running(view, place, up)]
+        if not room.places:
+            frame.text(state_x, y, f"{SETS[scene.glyphs].silent} no node", "bad", bg=bg)
+            continue
+        place = (running or room.places)[0]
+        text, role = _state(scene, place, node_up=bool(running), duplicate=room.name in duplicates)
+        frame.text(node_x, y, fit(place.node, 6), bg=bg)
+        frame.text(state_x, y, text, role, bg=bg)
+        frame.right(inner.right - 9, y, f"{place.token.number}", bg=bg)
+        if running:
+            frame.right(inner.right, y, _uptime(scene.now - place.since), "muted", bg=bg)
+
+
+def _uptime(us: int) -> str:
+    """Format an uptime in one unit, so that it fits into its column."""
+    return duration(us - us % _MINUTE_US if us >= _MINUTE_US else us)
+
+
+# --- the selected room -----------------------------------------------------------------------------
+
+
+def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the selected room's instances, its home node and its latest events."""
+    view, now = scene.view, scene.now
+    room = view.rooms.by_name.get(scene.room)
+    if room is None:
+        return
+    status = f"last handoff: {latency(room.lost_us)} down" if room.lost_us >= 0 else ""
+    inner = paint_panel(frame, box, room.name, subtitle=room.behaviour, status=(status,))
+    up = room_host_liveness(view, now, agreement(view, now))
+    lines: list[StyledText] = [
+        [
+            (f"{place.node} ", "title"),
+            _state(
+                scene,
+                place,
+                node_up=is_instance_running(view, place, up),
+                duplicate=room.name in _duplicates(scene),
+            ),
+            (f" to {place.to}" if place.state == "moving" else "", "accent"),
+            (f" {duration(now - place.since)}", "muted"),
+            (f"  token {place.token.number}", ""),
+            (" (outdated)" if place.outrun else "", "warn"),
+            (f"  {size(place.bytes)}" if place.bytes else "", "muted"),
+        ]
+        for place in room.places
+    ]
+    if not lines:
+        lines.append([(f"No node has run this room for {duration(now - room.since)}.", "bad")])
+    if (home := home_of(view, room.name, now)) is not None:
+        at_home = any(place.node == home.node for place in room.places)
+        lines.append([
+            ("home ", "muted"),
+            (home.node, "title"),
+            (f", partition {home.partition} of {home.partitions}", "muted"),
+            ("" if at_home else "  not there yet", "warn"),
+        ])  # fmt: skip
+    _paint_lines(
+        frame, inner, lines + _event_lines(scene, room.trail, inner.split_top(len(lines))[1])
+    )
+
+
+# --- moves and recoveries --------------------------------------------------------------------------
+
+
+def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the Moves panel, which shows rooms that are moving between nodes and their downtime. The
+    panel also lists recoveries from failures and recent room events.
+    """
+    inner = paint_panel(frame, box, "Moves", subtitle="and recoveries")
+    recoveries = [
+        recovery for recovery in scene.view.rooms.recoveries
+        if recovery.began <= scene.now and (recovery.times or recovery.basis != "believed dead")
+    ]  # fmt: skip
+    lines = [line for line in (_moves_in_progress(scene), _handoff_downtime(scene)) if line]
+    lines += [_recovery(scene, recovery, inner.width) for recovery in reversed(recoveries)]
+    if not recoveries:
+        lines.append([("No node with rooms has failed yet.", "muted")])
+    _paint_lines(frame, inner, lines)
+    _, rest = inner.split_top(len(lines) + 1)
+    by_name = scene.view.rooms.by_name
+
+    def recent_facts() -> list[Fact]:
+        facts = (fact for room in by_name.values() for fact in room.trail)
+        return nlargest(_EVENTS_MAX, facts, key=lambda fact: fact.at)[::-1]
+
+    _paint_lines(
+        frame, rest, _event_lines(scene, _RECENT_FACTS.get(by_name, "", recent_facts), rest)
+    )
+
+
+def _moves_in_progress(scene: Scene) -> StyledText:
+    moves = moving_now(scene.view, scene.now)
+    routes = ", ".join(f"{source} to {to} ({len(rooms)})" for (source, to), rooms in moves.items())
+    return [("moving: ", "muted"), (routes, "accent")] if routes else []
+
+
+def _handoff_downtime(scene: Scene) -> StyledText:
+    downtimes = sorted(
+        move.lost_us for move in scene.view.rooms.flights.values()
+        if move.kind == "handoff" and move.lost_us >= 0 and 0 <= scene.now - move.ended < HANDOFFS_US
+    )  # fmt: skip
+    if not downtimes:
+        return []
+    median, worst = latency(downtimes[(len(downtimes) - 1) // 2]), latency(downtimes[-1])
+    figures = f"p50 {median}, max {worst}" if len(downtimes) > 1 else worst
+    return [(f"{counted(len(downtimes), 'handoff')} in 60 s, downtime ", "muted"), (figures, "")]
+
+
+def _recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
+    restarted = sum(recovery.began + us <= scene.now for us in recovery.times)
+    rooms = counted(recovery.rooms, "room")
+    line: StyledText = [(f"{clock(scene, recovery.began, 0)} ", "muted"), (recovery.node, "title")]
+    if restarted >= recovery.rooms:
+        line += [(f"'s {rooms}", ""), (f" restarted within {duration(recovery.worst_us)}", "good")]
+    elif recovery.basis == "believed dead":
+        line.append((f" declared dead: {restarted:,} of {rooms} restarted", "muted"))
+    else:
+        role = "warn" if is_recovering(scene.view, scene.now, recovery) else "muted"
+        line.append((f"'s {rooms}: {restarted:,} restarted", role))
+    nodes = list(recovery.nodes)
+    where = f" on {joined(nodes) if len(nodes) <= 2 else listed(nodes, 2)}" if restarted else ""
+    # The lanes also show the new nodes, so the list is omitted instead of being truncated.
+    fits = sum(len(text) for text, _ in line) + len(where) <= width
+    return [*line, (where, "muted")] if fits else line

@@ -1,0 +1,408 @@
+"""The Rooms tab: one lane per node, with its rooms in ring order and each move drawn as it happens.
+
+When a node fails or drains, its lane empties into the other lanes. A room that runs on both sides
+of a network split is marked in both lanes. `room_panels` draws the panels around the lanes.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.membership.members import NodeId
+from tui.draw.frame import ROOM, Frame, Ink, StyledText, ink_index
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.glyphs import SETS, Glyphs
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.events.screen import paint_events_panel
+from tui.screens.observed.nodes import paint_nodes_screen
+from tui.screens.observed.processes import paint_processes_screen
+from tui.screens.panels.cluster_picture import paint_ring_panel
+from tui.screens.panels.parts import hidden, matches_filter, visible_names
+from tui.screens.rooms.room_panels import paint_moves_panel, paint_room_list, paint_room_panel
+from tui.status.health.rooms import LINGER_US, RoomCell, RoomMark, check_rooms, lanes, moving_now
+from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.coverage import has_left, state_of
+from tui.status.text.external_systems import reports
+from tui.view.format import counted, short_names, short_number
+
+# --- lanes ----------------------------------------------------------------------------------------
+
+# The detail depends on the number of rooms: a named tile, a spaced mark, a mark, or one mark for the
+# worst of several rooms. The fullest lane sets the detail for all lanes, so their lengths compare.
+
+GUTTER: Final = 8
+"""Width of the area in which up to four room moves are drawn at once."""
+NAME_MAX: Final = 14
+"""Maximum length of a displayed room name."""
+_WORST: Final[tuple[RoomMark, ...]] = (
+    "failed", "twin", "orphan", "starting", "moving", "left", "arrived", "behind", "serving"
+)  # fmt: skip
+GROUND: Final = "selected.bg"
+"""The background of the selected node's lane."""
+_RANK: Final = {mark: rank for rank, mark in enumerate(_WORST)}
+CLICKS_MAX: Final = 2_000
+
+
+class RoomDetail(Struct, frozen=True):
+    """The level of detail at which rooms are drawn."""
+
+    names: bool
+    cell: int
+    """Number of columns per room."""
+    heap: int = 1
+    """Number of rooms that share one mark."""
+
+    @property
+    def said(self) -> str:
+        """The caption that explains the marks."""
+        if self.heap > 1:
+            return f"each mark is the worst of {self.heap} rooms"
+        return "rooms in ring order" if self.names else "one mark per room, in ring order"
+
+
+def room_detail(lanes: dict[NodeId, list[RoomCell]], width: int, rows: int) -> RoomDetail:
+    """Choose how much detail to show for each room. The result is the most detailed form in which
+    each node's rooms fit in `rows` rows and `width` columns.
+    """
+    most = max((len(lane) for lane in lanes.values()), default=0)
+    longest = max((len(cell.room) for lane in lanes.values() for cell in lane), default=1)
+    named = min(longest, NAME_MAX) + 4
+    if most * named <= width * rows and most <= width // named * rows:
+        return RoomDetail(names=True, cell=named)
+    if most <= width // 2 * rows:
+        return RoomDetail(names=False, cell=2)
+    heap = 1
+    while most > width * rows * heap:
+        heap += 1
+    return RoomDetail(names=False, cell=1, heap=heap)
+
+
+class RoomLane(Struct, frozen=True):
+    node: NodeId
+    y: int
+    rows: int
+
+
+def room_look(
+    scene: Scene, glyphs: Glyphs, cell: RoomCell, node: NodeId, detail: RoomDetail
+) -> tuple[str, str]:
+    """Return the symbol and the colour role with which a room is drawn."""
+    match cell.mark:
+        case "serving":
+            return (glyphs.alive if detail.cell > 1 else glyphs.room), "good"
+        case "arrived":
+            return (glyphs.alive if detail.cell > 1 else glyphs.room), "accent"
+        case "starting":
+            return glyphs.joining, "warn"
+        case "moving" | "left":
+            names = list(scene.view.nodes)
+            below = cell.to in names and names.index(cell.to) > names.index(node)
+            return (glyphs.down if below else glyphs.up), "accent"
+        case "orphan":
+            return glyphs.silent, "dead"
+        case "behind":
+            return glyphs.left, "faint"
+        case "twin":
+            return "2", "bad"
+        case "failed":
+            return glyphs.dead, "bad"
+
+
+def paint_cells(
+    frame: Frame,
+    scene: Scene,
+    lane: RoomLane,
+    cells: list[RoomCell],
+    x: int,
+    width: int,
+    detail: RoomDetail,
+) -> None:
+    glyphs = SETS[scene.glyphs]
+    across = max(1, width // detail.cell)
+    shown = cells if detail.heap == 1 else _heaped(cells, detail.heap)
+    clicks = len(shown) <= CLICKS_MAX
+    ground = GROUND if lane.node == scene.selected else ""
+    shape, role = room_look(scene, glyphs, RoomCell(0, "", "serving"), lane.node, detail)
+    plain = shape, ink_index(Ink(role, ground))
+    for index, cell in enumerate(shown[: across * lane.rows]):
+        cx, cy = x + index % across * detail.cell, lane.y + index // across
+        if clicks and cell.mark != "left":
+            frame.hit(cx, cy, max(1, detail.cell - 1), 1, ROOM + cell.room)
+        chosen = cell.room == scene.room and detail.heap == 1
+        if cell.mark == "serving" and not chosen and not detail.names:
+            frame.put(cx, cy, *plain)
+            continue
+        shape, role = room_look(scene, glyphs, cell, lane.node, detail)
+        background, strong = ground, cell.mark not in ("serving", "behind")
+        if chosen:
+            role, background, strong = "badge", "selection", True
+        elif detail.names and cell.mark == "serving":
+            role, background = "title", "node.bg"
+        elif detail.names and cell.mark not in ("left", "behind"):
+            role, background = "badge", role
+        if detail.names:
+            shape = f"{shape} {fit(cell.room, detail.cell - 4)}".ljust(detail.cell - 1)
+        frame.text(cx, cy, shape, role, bg=background, bold=strong)
+
+
+def _heaped(cells: list[RoomCell], heap: int) -> list[RoomCell]:
+    """Merge each group of `heap` adjacent rooms into one symbol, which shows the worst state in the
+    group.
+    """
+    return [
+        min(cells[start : start + heap], key=lambda cell: _RANK[cell.mark])
+        for start in range(0, len(cells), heap)
+    ]
+
+
+def paint_ways(frame: Frame, scene: Scene, placed: dict[NodeId, RoomLane], x: int) -> None:
+    """Draw the rooms that are moving between nodes. Each move is a line with an animated dot, from
+    the source node's row to the destination node's row.
+    """
+    glyphs = SETS[scene.glyphs]
+    column = 0
+    for (source, to), flights in moving_now(scene.view, scene.now).items():
+        if source not in placed or to not in placed or column >= GUTTER // 2:
+            continue
+        start, end = _middle(placed[source]), _middle(placed[to])
+        if start == end:
+            continue
+        cx = x + 1 + column * 2
+        column += 1
+        role = "accent"
+        down = end > start
+        step = 1 if down else -1
+        frame.text(x, start, glyphs.line * (cx - x), role)
+        frame.text(cx, start, glyphs.corner[0 if down else 1], role)
+        for y in range(start + step, end, step):
+            frame.text(cx, y, glyphs.upright, role)
+        frame.text(x, end, glyphs.line * (cx - x), role)
+        frame.text(x, end, glyphs.back, role, bold=True)
+        frame.text(cx, end, glyphs.corner[1 if down else 0], role)
+        if scene.motion:
+            for flight in flights:
+                gone = (scene.now - flight.began) / LINGER_US
+                if 0 <= gone < 1:
+                    frame.text(cx, start + round((end - start) * gone), glyphs.alive, "title",
+                               bold=True)  # fmt: skip
+
+
+def _middle(lane: RoomLane) -> int:
+    return lane.y + (lane.rows - 1) // 2
+
+
+# --- the screen -----------------------------------------------------------------------------------
+
+_SIDEBAR_MIN_WIDTH: Final = 160
+_SIDEBAR_WIDTH: Final = 56
+_LANE_ROWS_MAX: Final = 5
+_NODE_NAME_MAX: Final = 14
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame = Frame(width, height)
+    paint_chrome(frame, scene, "rooms")
+    body = body_box(width, height)
+    if body.height < 5 or width < 20 or not scene.view.nodes:
+        return frame
+    if scene.view.observed.processes:
+        paint_processes_screen(frame, scene, body)
+        return frame
+    if not reports(scene.view, "rooms"):
+        paint_nodes_screen(frame, scene, body)
+        return frame
+    if not check_rooms(scene.view, scene.now).total:
+        _paint_without_rooms(frame, scene, body)
+        return frame
+    has_sidebar = width >= _SIDEBAR_MIN_WIDTH
+    if has_sidebar:
+        sidebar, body = body.split_left(_SIDEBAR_WIDTH)
+        paint_room_list(frame, scene, sidebar)
+    least_below = 9 if body.height >= 26 else 7 if body.height >= 15 else 0
+    used = _paint_placement(frame, scene, body.split_bottom(least_below)[0], shrink=least_below > 0)
+    _, below = body.split_top(used)
+    selected = scene.room in scene.view.rooms.by_name
+    if has_sidebar:
+        upper, below = below.split_top(min(below.height // 2, 10) if selected else 0)
+        if selected and upper.height < 6:
+            upper, below = (
+                upper._replace(height=upper.height + below.height),
+                below._replace(height=0),
+            )
+        paint_room_panel(frame, scene, upper)
+        paint_moves_panel(frame, scene, below)
+    elif width >= 110:
+        left, right = below.split_left(_SIDEBAR_WIDTH)
+        (paint_room_panel if selected else paint_room_list)(frame, scene, left)
+        paint_moves_panel(frame, scene, right)
+    else:
+        (paint_room_panel if selected else paint_moves_panel)(frame, scene, below)
+    return frame
+
+
+def _paint_without_rooms(frame: Frame, scene: Scene, box: Box) -> None:
+    """Say why there are no rooms, and fill the remaining space with the cluster and its events."""
+    message, rest = box.split_top(3)
+    inner = paint_panel(frame, message, "Rooms")
+    frame.text(inner.x, inner.y, fit("No node has reported a room yet.", inner.width), "muted")
+    left, right = rest.split_left(min(rest.width // 2, 2 * rest.height + 4))
+    paint_ring_panel(frame, scene, left)
+    paint_events_panel(frame, scene, right)
+
+
+def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> int:
+    """Draw each node's rooms in a lane, and return the panel's height. With `shrink`, the panel
+    omits unused rows.
+    """
+    view, judged = scene.view, agreement(scene.view, scene.now)
+    every = lanes(view, scene.now, judged)
+    matching = _filtered(scene, every)
+    names = [
+        name for name, cells in matching.items()
+        if cells or not (scene.filter or has_left(view.nodes[name], judged))
+    ]  # fmt: skip
+    inner, wide = box.inset(2, 1), box.width >= 100
+    shown = visible_names(names, scene.selected, max(1, inner.height - 1))
+    labels = short_names(view.nodes, _NODE_NAME_MAX)
+    name_width = min(_NODE_NAME_MAX, max((len(labels.get(n, n)) for n in shown), default=2))
+    label_width = name_width + (13 if wide else 4)
+    gutter = GUTTER if box.width >= 60 else 0
+    cells_width = inner.width - label_width - gutter - (26 if wide else 6)
+    if not names or cells_width < 6:
+        inner = paint_panel(frame, box._replace(height=3), "Placement")
+        if scene.filter:
+            text = f"No room or node contains {scene.filter!r}. Press esc to clear the filter."
+            frame.text(inner.x, inner.y, fit(text, inner.width), "notice")
+        return 3
+    step = max(1, min(_LANE_ROWS_MAX, (inner.height - 1) // len(shown)))
+    rows = step - 1 if step >= 3 else step
+    detail = room_detail({name: matching[name] for name in shown}, cells_width, rows)
+    omitted = len(names) - len(shown)
+    if shrink:
+        marks = -(-max(len(matching[name]) for name in shown) // detail.heap)
+        needed = -(-marks // max(1, cells_width // detail.cell))
+        rejecting = any(view.nodes[name].rooms.refused for name in shown)
+        rows = min(rows, max(needed, 1 + rejecting))
+        step = min(step, rows + 1)
+        box = box._replace(height=min(box.height, 3 + step * len(shown) + bool(omitted)))
+    filtered_out = hidden(*(sum(map(len, each.values())) for each in (matching, every)))
+    _paint_placement_border(frame, scene, box)
+    x = inner.x + label_width
+    frame.text(inner.x, inner.y, "node", "muted")
+    caption = first_fitting((filtered_out or detail.said,), cells_width + gutter)
+    frame.text(x, inner.y, caption, "notice" if filtered_out else "muted")
+    for heading, offset in (
+        (("rooms", 21), ("mailbox", 12), ("requests/s", 0)) if wide else (("rooms", 0),)
+    ):
+        frame.right(inner.right - offset, inner.y, heading, "muted")
+    placed: dict[NodeId, RoomLane] = {}
+    for index, name in enumerate(shown):
+        lane = placed[name] = RoomLane(name, inner.y + 1 + index * step, rows)
+        if name == scene.selected:
+            for y in range(lane.y, lane.y + rows):
+                frame.text(inner.x - 1, y, " " * (inner.width + 2), bg=GROUND)
+            frame.text(
+                inner.x - 1, lane.y, SETS[scene.glyphs].here, "selection", bg=GROUND, bold=True
+            )
+        frame.hit(inner.x - 1, lane.y, inner.width + 2, rows, name)
+        label = fit(labels.get(name, name), name_width).ljust(name_width)
+        _paint_node(frame, scene, lane, inner.x, label, judged, wide=wide)
+        _paint_figures(frame, scene, lane, inner.right, every[name], wide=wide)
+        paint_cells(frame, scene, lane, matching[name], x, cells_width, detail)
+    if gutter:
+        paint_ways(frame, scene, placed, x + cells_width)
+    if omitted:
+        frame.text(x, inner.y + 1 + len(shown) * step, f"… {omitted} more nodes", "muted")
+    return box.height
+
+
+def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
+    glyphs, check = SETS[scene.glyphs], check_rooms(scene.view, scene.now)
+    problems = [
+        f"{len(rooms):,} {word}"
+        for rooms, word in (
+            (check.twice, "duplicate"),
+            (check.failed, "failed"),
+            (check.waiting, "down"),
+        )
+        if rooms
+    ]
+    if check.well:
+        status, role = f"{glyphs.alive} all running", "good"
+    elif check.twice or check.failed:
+        status, role = f"{glyphs.dead} {', '.join(problems)}", "bad"
+    else:
+        status, role = f"{glyphs.suspect} {problems[0]}", "warn"
+    legend: list[StyledText] = [
+        [(shape, shape_role), (f" {word}", "muted")]
+        for shape, shape_role, word in (
+            (glyphs.alive, "good", "running"),
+            ("2", "bad", "duplicate"),
+            (glyphs.silent, "dead", "node down"),
+            (glyphs.joining, "warn", "starting"),
+            (glyphs.up + glyphs.down, "accent", "moved"),
+            (glyphs.dead, "bad", "failed"),
+            (glyphs.left, "faint", "superseded"),
+        )
+    ]
+    subtitle = f"{counted(check.total, 'room')} on {counted(check.nodes, 'node')}"
+    paint_panel(
+        frame,
+        box,
+        "Placement",
+        subtitle=subtitle,
+        status=(status,),
+        status_role=role,
+        legend=legend,
+    )
+
+
+def _filtered(scene: Scene, drawn: dict[NodeId, list[RoomCell]]) -> dict[NodeId, list[RoomCell]]:
+    """Return the rooms whose name or node matches the filter."""
+    if not scene.filter:
+        return drawn
+    return {
+        name: [cell for cell in cells if matches_filter(scene.filter, f"{name} {cell.room}")]
+        for name, cells in drawn.items()
+    }
+
+
+def _paint_node(
+    frame: Frame, scene: Scene, lane: RoomLane, x: int, label: str, judged: Agreement, *, wide: bool
+) -> None:
+    state = state_of(scene.view.nodes[lane.node], judged, scene.now)
+    bg = GROUND if lane.node == scene.selected else ""
+    x = frame.text(x, lane.y, label, "title", bg=bg, bold=True) + 1
+    x = frame.text(x, lane.y, state.glyph(scene.glyphs), state.role, bg=bg, bold=True) + 1
+    if wide:
+        word = first_fitting((state.said, state.word), 9)
+        frame.text(
+            x, lane.y, word, "muted" if state.well else state.role, bg=bg, bold=not state.well
+        )
+
+
+def _paint_figures(
+    frame: Frame, scene: Scene, lane: RoomLane, right: int, cells: list[RoomCell], *, wide: bool
+) -> None:
+    """Draw a node's room count, longest mailbox and request rate."""
+    node = scene.view.nodes[lane.node]
+    running = sum(1 for cell in cells if cell.mark not in ("left", "behind", "orphan"))
+    down = 0 if running else sum(1 for cell in cells if cell.mark == "orphan")
+    bg = GROUND if lane.node == scene.selected else ""
+    count = f"{SETS[scene.glyphs].silent} {down:,}" if down else f"{running:,}"
+    frame.right(
+        right - (21 if wide else 0), lane.y, count, "dead" if down else "", bg=bg, bold=bool(down)
+    )
+    if not wide or not is_live(node, scene.now):
+        return
+    rate = node.rooms.answered * 1e6 / node.rooms_us if node.rooms_us else 0.0
+    frame.right(
+        right - 12, lane.y, f"{node.rooms.longest:,}", "" if node.rooms.longest else "muted", bg=bg
+    )
+    frame.right(right, lane.y, short_number(rate), "" if rate else "muted", bg=bg)
+    if node.rooms.refused and lane.rows > 1:
+        frame.right(right, lane.y + 1, f"{node.rooms.refused:,} rejected", "bad", bg=bg)

@@ -1,0 +1,168 @@
+"""The `?` sheet: how to read the current screen, its keyboard shortcuts, and the commands.
+
+The shortcuts and the commands come from the tables that the dashboard binds and parses.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.commands import COMMANDS
+from tui.draw.frame import Frame, StyledText
+from tui.glyphs import SETS, Glyphs
+from tui.keys import KEYS, Key, controls_simulation, format_keys, help_text
+from tui.names import TAB_DIGITS, Action, ScreenName
+from tui.scene import Scene
+from tui.screens.chrome.footer import plainly
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.tabs import screen_titles
+from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
+from tui.status.text.external_systems import engine_info, has_suspect_state
+from tui.view.format import counted
+
+_ABOUT: Final[dict[ScreenName, str]] = {
+    "home": "The ring, membership, messages and recovery at a glance. The digit in a panel's title opens "
+    "its tab.",
+    "ring": "The band has one arc per partition: green with all replicas, amber with a quorum, and red with "
+    "fewer. Boxes are nodes, ◆ marks the followed key, and ◇ marks a hint. Select a node to see its partitions.",
+    "matrix": "Each row is one node's view of the other nodes. The gossip tree shows how the latest "
+    "membership change spread.",
+    "flow": "A sequence diagram of one operation or failure, with time running down. Requests are solid, "
+    "replies are dashed, and a lost message ends in a cross.",
+    "recovery": "The stages of the latest failure, with the duration of each and what a running stage is "
+    "waiting for.",
+    "events": "The events that the nodes reported and the faults that were injected, with the newest last.",
+    "compare": "Five simulated architectures under the same faults and clients. The height of a strip is "
+    "the share of requests that succeeded.",
+    "rooms": "The rooms that each node runs, in ring order, and rooms that are moving, down or running twice.",
+    "key": "The versions of one key on each replica. Concurrent writes leave several values, called siblings.",
+    "plots": "Latency, throughput, traffic and convergence time. Vertical lines mark the start and the end "
+    "of faults.",
+    "node": "One node's metrics for the last minute, each on its own scale, and how it and its peers see "
+    "each other.",
+    "applications": "The supervision trees of an Erlang node, polled every 15 s. A process counts as "
+    "restarted if its name now belongs to another process.",
+}
+_ABOUT_EXTERNAL: Final[dict[ScreenName, str]] = {
+    "ring": "The ranges of keys and their owners. The band is green where all owners are up, amber where "
+    "enough are up, and otherwise red. Select a node to see its ranges.",
+    "matrix": "Each row is one node's view of the other nodes, or of the members of a group.",
+    "flow": "The traffic and the send queue between each pair of nodes, if the system reports them.",
+    "rooms": "The processes that have a unique name in the cluster, with duplicates first. If there are none, "
+    "the figures that each node reports.",
+    "key": "The nodes that own a key, computed from the ring. The dashboard never reads the key's value.",
+    "events": "The changes that polling has detected, with the newest last.",
+}
+"""The descriptions that differ for an external system."""
+FIRST: Final[tuple[Action, ...]] = (
+    "next_node", "node", "write", "kill", "start", "undo", "replay", "explain", "freeze", "back",
+)  # fmt: skip
+"""The actions that are listed first."""
+COMMAND: Final = 24
+"""Columns for the syntax of a command."""
+_CAP: Final = 11
+"""Columns for the keys of a shortcut."""
+_WIDTH_MAX: Final = 96
+
+
+def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
+    """Draw the help popup over a screen. The user can scroll to lines that don't fit."""
+    area = body_box(frame.width, frame.height)
+    width = min(area.width, _WIDTH_MAX)
+    lines = _lines(scene, screen, width - 4)
+    box = centered(area, width, len(lines) + 2)
+    rows = max(0, box.height - 2)
+    frame.scroll_max = max(0, len(lines) - rows)
+    start = min(scene.scroll, frame.scroll_max)
+    below = frame.scroll_max - start
+    legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
+    if frame.scroll_max:
+        legend.append([(plainly("↑↓", scene), "accent"), (" scroll", "muted")])
+    if below:
+        legend.append([(f"{counted(below, 'more line')} below", "notice")])
+    frame.cover(0, area.bottom)
+    paint_sheet(
+        frame, box, "Help", lines[start:], subtitle=screen_titles(scene.view)[screen], legend=legend
+    )
+
+
+def _is_listed(key: Key, scene: Scene, screen: ScreenName) -> bool:
+    """Return whether a shortcut can work on this screen, for this viewer and this cluster."""
+    return (
+        bool(key.help)
+        and screen in key.screens
+        and key.action not in TAB_DIGITS
+        and (controls_simulation(scene) or not key.simulated)
+        and (key.remote or not scene.guest)
+        and (scene.own or not key.fault)
+        and not (scene.foreign and key.process)
+        and (key.action not in ("applications", "write", "next_ring") or key.when(scene))
+    )
+
+
+def _lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
+    def shortcuts(keys: list[Key]) -> list[StyledText]:
+        return [
+            line
+            for key in keys
+            for line in labelled(
+                plainly(format_keys(key, screen), scene),
+                help_text(key, scene, screen),
+                _CAP,
+                width,
+            )
+        ]
+
+    listed = [key for key in KEYS if _is_listed(key, scene, screen)]
+    main = [key for action in FIRST for key in listed if key.action == action]
+    others = [key for key in listed if key not in main]
+    tabs = ", ".join(
+        f"{digit}\N{NO-BREAK SPACE}{screen_titles(scene.view)[name]}"
+        for name, digit in TAB_DIGITS.items()
+    )
+    sections: dict[str, list[StyledText]] = {
+        "Main shortcuts": [*labelled("1 to 0", tabs, _CAP, width), *shortcuts(main)],
+        "Faults": shortcuts([key for key in others if key.fault]),
+        "Other shortcuts": shortcuts([key for key in others if not key.fault]),
+        "Commands (type : first)": _commands(scene, width),
+    }
+    about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
+    symbols = _symbols(SETS[scene.glyphs], width, suspects=has_suspect_state(scene.view))
+    lines = [*paragraph(about[screen], width), *symbols]
+    lines += paragraph("To look up a term such as quorum, type :explain quorum.", width, "muted")
+    for title, rows in sections.items():
+        if rows:
+            lines += [[], [(title, "title")], *rows]
+    return [
+        [(text.replace("\N{NO-BREAK SPACE}", " "), role) for text, role in line] for line in lines
+    ]
+
+
+def _commands(scene: Scene, width: int) -> list[StyledText]:
+    column = min(COMMAND, width // 3)
+    available = [command for command in COMMANDS if scene.own or not command.fault]
+    opens_tab = [
+        each for each in available if each.action in TAB_DIGITS and each.takes == "nothing"
+    ]
+    names = ", ".join(command.name for command in opens_tab)
+    lines = labelled("TAB", f"Open a tab by name: {names}", column, width)
+    for command in available:
+        if command not in opens_tab:
+            lines += labelled(command.syntax, command.help, column, width)
+    return lines
+
+
+def _symbols(glyphs: Glyphs, width: int, *, suspects: bool) -> list[StyledText]:
+    """Return the legend of the node states."""
+    entries: StyledText = [
+        (f"{glyphs.alive} alive  ", "alive"),
+        (f"{glyphs.suspect} suspect  ", "suspect"),
+        (f"{glyphs.dead} dead  ", "dead"),
+        (f"{glyphs.silent} silent  ", "muted"),
+        (f"{glyphs.joining} joining  ", "joining"),
+        (f"{glyphs.left} left, or self", "muted"),
+    ]
+    if not suspects:
+        del entries[1]
+    fits = sum(len(text) for text, _ in entries) <= width
+    return [entries] if fits else [entries[:3], entries[3:]]

@@ -1,0 +1,63 @@
+"""Sheets: titled panels that lie over a screen, such as the help and the explanations."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from tui.draw.frame import Frame, StyledText, ink_at, ink_index
+from tui.draw.panel import Box, paint_panel
+from tui.screens.panels.wrapping import wrap
+
+
+def paragraph(text: str, width: int, role: str = "") -> list[StyledText]:
+    """Return the lines of a wrapped text."""
+    return [[(line, role)] for line in wrap(text, max(1, width), break_on_hyphens=False)]
+
+
+def labelled(
+    label: str, text: str, column: int, width: int, role: str = "accent"
+) -> list[StyledText]:
+    """Return the lines of a label and its text, which starts in `column`. A long label gets its own line."""
+    rows = [[(" " * column, ""), *line] for line in paragraph(text, width - column)]
+    if len(label) >= column or not rows:
+        return [[(label, role)], *rows]
+    return [[(label.ljust(column), role), *rows[0][1:]], *rows[1:]]
+
+
+def paint_sheet(
+    frame: Frame,
+    box: Box,
+    title: str,
+    lines: Sequence[StyledText],
+    *,
+    subtitle: str = "",
+    status: Sequence[str] = (),
+    legend: Sequence[StyledText] = (),
+) -> None:
+    """Draw a popup panel with these lines over the frame, and remove the click targets in the rows
+    that it covers.
+    """
+    if box.width < 4 or box.height < 2:
+        return
+    sheet = Frame(box.width, box.height)
+    whole = Box(0, 0, box.width, box.height)
+    inner = paint_panel(
+        sheet, whole, title, subtitle=subtitle, status=status, legend=legend, border="accent"
+    )
+    for y, line in zip(range(inner.y, inner.bottom), lines, strict=False):
+        x = inner.x
+        for text, role in line:
+            clipped = text[: max(0, inner.right - x)]
+            x = sheet.text(x, y, clipped, role, bold=role in ("title", "accent"))
+    used = {index for row in sheet.inks for index in row}
+    tinted = {index: ink_index(ink_at(index)._replace(bg="sheet.bg")) for index in used}
+    sheet.inks = [[tinted[index] for index in row] for row in sheet.inks]
+    frame.cover(box.y, box.height)
+    frame.paste(sheet, box.x, box.y)
+
+
+def centered(area: Box, width: int, height: int) -> Box:
+    """Return a box of at most this size in the middle of `area`."""
+    width, height = min(width, area.width), min(height, area.height)
+    x, y = area.x + (area.width - width) // 2, area.y + (area.height - height) // 2
+    return Box(x, y, width, height)

@@ -1,0 +1,72 @@
+"""The sheet of `:explain WORD`: the definition of a term, and its current value in this cluster."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.frame import Frame, StyledText
+from tui.keys import PROGRAM
+from tui.names import SCREEN_TITLES, TAB_DIGITS
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.glossary import current_value
+from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
+from tui.status.state.observed import count_of, ring_name, shown_ring
+from tui.status.text.external_systems import engine_info
+from tui.terms import TERM_NAMES, Term, look_up, not_found
+
+_WIDTH_MAX: Final = 88
+_LABEL_WIDTH: Final = 15
+
+
+def paint_term(frame: Frame, scene: Scene, word: str = "") -> None:
+    """Draw a popup that defines a word, by default `scene.term`. If the word is unknown, list the
+    known terms.
+    """
+    word = word or scene.term
+    area = body_box(frame.width, frame.height)
+    width = min(area.width, _WIDTH_MAX) - 4
+    term = look_up(word)
+    if term is None:
+        known = paragraph(f"Terms: {', '.join(TERM_NAMES)}.", width, "muted")
+        lines = [*paragraph(not_found(word), width), [], *known]
+    else:
+        lines = _term_lines(scene, term, width)
+    if len(lines) + 2 > area.height:
+        lines = [line for line in lines if line]
+    paint_sheet(
+        frame,
+        centered(area, width + 4, len(lines) + 2),
+        term.name if term is not None else "Glossary",
+        lines,
+        status=("Glossary",) if term is not None else (),
+        legend=[[("esc", "accent"), (" close", "muted")]],
+    )
+
+
+def _term_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
+    details = {
+        "In masterless": term.application,
+        "Now": current_value(term.name, scene),
+        "See also": ", ".join(term.related),
+        "Screen": f"{TAB_DIGITS[term.screen]} {SCREEN_TITLES[term.screen]}" if term.screen else "",
+        "Manual": f"{PROGRAM} help {term.page}" if term.page else "",
+    }
+    if (engine := engine_info(scene.view)) is not None:  # The other details describe masterless.
+        details = {f"In {engine.engine}": _ring_values(scene, term), "Now": details["Now"]}
+    lines: list[StyledText] = [*paragraph(term.definition, width), []]
+    for label, text in details.items():
+        if text:
+            lines += labelled(label, text, _LABEL_WIDTH, width, "muted")
+    return lines
+
+
+def _ring_values(scene: Scene, term: Term) -> str:
+    """Describe the replication of the shown named ring, if the term concerns replication."""
+    ring = shown_ring(scene.view, scene.now, scene.ring)
+    if ring is None or term.name not in ("quorum", "replica", "replication factor", "ring"):
+        return ""
+    layout, terms = ring.layout, ring.layout.terms
+    name = f"{terms.ring} {ring_name(scene.view, ring, scene.ring)}"
+    text = f"Each {terms.range} of {name} has {count_of(layout.replicas, terms.replica)}"
+    return f"{text}, and {terms.quorum} needs {layout.quorum}." if layout.quorum else f"{text}."

@@ -1,0 +1,1 @@
+"""Describes one node, key, application or metric in detail."""

@@ -1,0 +1,288 @@
+"""Compares the replicas of one key, and builds the key's history.
+
+Versions are compared by their causal contexts, never by clocks. A dot identifies one write: n1:3 is
+the third write of the key that n1 coordinated.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from binascii import Error as Base64Error
+from collections import defaultdict
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from cluster.facts import (
+    Fact,
+    HintStored,
+    OperationFinished,
+    OperationStarted,
+    ReadRepaired,
+    SiblingsKept,
+)
+from cluster.membership.members import NodeId
+from cluster.snapshot import RingTable
+from cluster.store.ring import key_hash, partition_of
+from cluster.store.versions import Context, CopyShown, SiblingShown, join_contexts, replica_of
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.format import StatusLine, Tone, counted, joined, latency, listed
+from tui.view.model import CopyRelation, Inspection, KeyCopy
+from tui.view.trace import Trace
+
+
+def replica_version(held: CopyShown) -> tuple[Context, frozenset[tuple[str, int]]]:
+    """Return the version of a key on one replica: its causal context, and the (actor, counter) ID
+    of each stored value.
+    """
+    return held.context, frozenset((s.actor, s.counter) for s in held.siblings)
+
+
+def joined_context(copies: tuple[KeyCopy, ...]) -> Context:
+    """Merge the causal contexts (version vectors) of all replicas of a key."""
+    known: Context = {}
+    for copy in copies:
+        if copy.held is not None:
+            known = join_contexts(known, copy.held.context)
+    return known
+
+
+def relation(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRelation:
+    """Compare one replica with all other replicas."""
+    if copy.held is None:
+        return "unknown"
+    context = copy.held.context
+    if not context:
+        return "nothing"
+    if _covers(context, joined_context(copies)):
+        return "newest"
+    others = [other.held.context for other in copies if other.held is not None]
+    overtaken = any(_covers(other, context) and not _covers(context, other) for other in others)
+    return "behind" if overtaken else "apart"
+
+
+def _covers(context: Context, other: Context) -> bool:
+    return all(context.get(actor, 0) >= count for actor, count in other.items())
+
+
+def format_context(context: Context) -> str:
+    """Format a causal context compactly, such as "n1:3 n7:5". Counters of one node's actors are
+    joined with "+".
+    """
+    counters: dict[str, list[int]] = {}
+    for actor, count in sorted(context.items()):
+        counters.setdefault(replica_of(actor), []).append(count)
+    return " ".join(
+        f"{node}:{'+'.join(map(str, counts))}" for node, counts in sorted(counters.items())
+    )
+
+
+def value_text(sibling: SiblingShown) -> str:
+    """Return a short description of a value."""
+    match sibling.kind:
+        case "deleted":
+            return "deleted"
+        case "room" if sibling.room is not None:
+            room = sibling.room
+            state = "failed" if room.failed else "no state" if room.bytes < 0 else f"{room.bytes} B"
+            return f"{room.behaviour}, token {room.token} of {room.node or 'no node'}, {state}"
+        case "value" | "room":
+            try:
+                text = b64decode(sibling.value).decode()
+            except (Base64Error, ValueError):
+                return f"{sibling.size} bytes"
+            if not text.isprintable():
+                return f"{sibling.size} bytes"
+            return f'"{text}"' + ("…" if sibling.size > len(text.encode()) else "")
+        case _:
+            return f"{sibling.kind} {sibling.value}"
+
+
+def locate_key(key: str, ring: RingTable | None) -> tuple[int, int, tuple[NodeId, ...]]:
+    """Return a key's hash, its partition, and its owners in order of preference."""
+    raw = key.encode()
+    if ring is None:
+        return key_hash(raw), -1, ()
+    partition = partition_of(raw, ring.partitions)
+    return key_hash(raw), partition, tuple(ring.members[i] for i in ring.owners[partition])
+
+
+def replica_summary(seen: Inspection, owners: tuple[NodeId, ...]) -> StatusLine:
+    """Summarise the state of the key's replicas."""
+    if not seen.key:
+        return StatusLine("No key is selected yet.", "plain")
+    if seen.why_not:
+        return StatusLine(seen.why_not, "muted")
+    if not any(copy.at for copy in seen.copies):
+        if seen.copies:
+            return StatusLine("No node responded.", "warn")
+        return StatusLine("Querying the nodes…", "plain")
+    replicas: dict[CopyRelation, list[NodeId]] = defaultdict(list)
+    for copy in seen.copies:
+        if copy.node in owners:
+            replicas[relation(copy, seen.copies)].append(copy.node)
+    if not joined_context(seen.copies):
+        if silent := replicas["unknown"]:
+            text = f"No reachable node stores this key. It might exist, because {joined(silent)} did not respond."
+            return StatusLine(text, "warn")
+        return StatusLine("No node stores this key.", "plain")
+    newest = len(replicas["newest"])
+    count = f"{newest} of {counted(len(owners), 'replica')}"
+    parts = [f"{count} {'has' if newest == 1 else 'have'} the newest version."]
+    siblings = max((len(copy.held.siblings) for copy in seen.copies if copy.held), default=0)
+    if siblings > 1:
+        parts.append(f"Concurrent writes left {siblings} siblings.")
+    problems = (
+        (replicas["behind"] + replicas["nothing"], "missed a write"),
+        (replicas["apart"], "stored a version that conflicts with another"),
+        (replicas["unknown"], "did not respond"),
+    )
+    parts += [f"{joined(nodes)} {problem}." for nodes, problem in problems if nodes]
+    return StatusLine(" ".join(parts), "warn" if parts[1:] else "good", " ".join(parts[:2]))
+
+
+def query_unavailable_reason(live: bool, following: bool, simulated: bool) -> str:
+    """Return the reason why the nodes can't be queried now, or an empty string if they can."""
+    if simulated:
+        return "This view can't query simulated nodes, so it shows only where the key belongs."
+    if not following:
+        return "Stored values are available only live, so this shows where the key belonged."
+    return "" if live else "No node is reachable, so this shows only where the key belongs."
+
+
+# --- the history of a key ----------------------------------------------------------------------------
+#
+# The replicas report each value that is still stored, with its coordinator and time. The trace adds the
+# sampled operations of the last seconds, with their siblings, read repairs and hints. Each time is from
+# the clock of the node that reported it.
+
+KEY_EVENTS_MAX: Final = 40
+"""The number of traced facts that the history of a key keeps."""
+KEY_TARGET: Final = "key:"
+"""The prefix of the click target of a key."""
+KEY_CHARS_MAX: Final = 40
+"""Maximum number of characters of a key that a fact includes."""
+
+
+class KeyEvent(Struct, frozen=True):
+    """One line in the history of a key."""
+
+    at: int
+    node: NodeId
+    text: str
+    tone: Tone = "plain"
+    dot: str = ""
+    """Short identifier of the value, if this event wrote a value that is still stored."""
+
+
+def history(copies: tuple[KeyCopy, ...], trace: Trace, key: str, now: int) -> list[KeyEvent]:
+    """Return the known events of a key up to `now`, oldest first."""
+    facts = TraceIndex(trace).of_key(key_in_facts(key))
+    lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]
+    events = sorted((line for line in lines if line is not None), key=_event_sort_key)[
+        -KEY_EVENTS_MAX:
+    ]
+    return sorted([*_write_events(copies), *events], key=_event_sort_key)
+
+
+def key_in_facts(key: str) -> str:
+    """Truncate a key in the same way as nodes do in the events that they report. Long keys with the
+    same prefix become indistinguishable.
+    """
+    return key if len(key) <= KEY_CHARS_MAX else f"{key[: KEY_CHARS_MAX - 1]}…"
+
+
+class UsedKey(NamedTuple):
+    """A key, and the last operation on it that was traced."""
+
+    key: str
+    written: bool
+    node: NodeId
+    at: int
+
+
+def used_keys(trace: Trace, most: int) -> dict[str, UsedKey]:
+    """Return up to `most` recently used keys, newest first. Keys that the trace truncated are
+    omitted.
+    """
+    keys: dict[str, UsedKey] = {}
+    for fact in TraceIndex(trace).operations():
+        match fact.payload:
+            case OperationStarted(key=key, kind=kind) if key and not key.endswith("…"):
+                keys.setdefault(key, UsedKey(key, kind != "get", fact.node, fact.at))
+            case _:
+                pass
+        if len(keys) >= most:
+            break
+    return keys
+
+
+def _event_sort_key(line: KeyEvent) -> tuple[int, str, str]:
+    return line.at, line.node, line.dot
+
+
+def count_replaced_values(copies: tuple[KeyCopy, ...]) -> int:
+    """Return the number of values that were written to the key but that no replica stores any more."""
+    written = sum(joined_context(copies).values())
+    return max(0, written - len(_stored_siblings(copies)))
+
+
+def _stored_siblings(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingShown]:
+    return {(s.actor, s.counter): s for c in copies if c.held for s in c.held.siblings}
+
+
+def _write_events(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
+    """Return a history entry for the write of each stored value of a key. The entry also names the
+    replicas on which the value has since been overwritten.
+    """
+    events: list[KeyEvent] = []
+    for dot, sibling in _stored_siblings(copies).items():
+        holders = [c.node for c in copies
+                   if c.held and dot in {(s.actor, s.counter) for s in c.held.siblings}]  # fmt: skip
+        replaced_on = [c.node for c in copies
+                if c.held and c.node not in holders and c.held.context.get(dot[0], 0) >= dot[1]]  # fmt: skip
+        newer = f", replaced on {listed(replaced_on)}" if replaced_on else ""
+        events.append(
+            KeyEvent(
+                sibling.written_at,
+                NodeId(sibling.replica),
+                f"{value_text(sibling)} stored on {listed(holders)}{newer}",
+                "muted" if replaced_on else "plain",
+                f"{sibling.replica}:{sibling.counter}",
+            )
+        )
+    return events
+
+
+_OUTCOMES: Final = {"maybe written": "outcome unknown"}
+
+
+def _event_for_fact(fact: Fact) -> KeyEvent | None:
+    """Convert a reported event into an entry of a key's history. Return None for routine events,
+    such as a read that found a single value.
+    """
+    node, at = fact.node, fact.at
+    match fact.payload:
+        case OperationFinished(kind="get", siblings=siblings):
+            if siblings < 2:
+                return None
+            return KeyEvent(at, node, f"a read returned {siblings} siblings", "warn")
+        case OperationFinished(kind=kind, outcome=outcome, replicas=replicas, took_us=took):
+            tone: Tone = "plain" if outcome in ("ok", "absent") else "warn"
+            acknowledgements = f", acknowledged by {listed(replicas)}" if replicas else ""
+            return KeyEvent(
+                at,
+                node,
+                f"{kind}: {_OUTCOMES.get(outcome, outcome)} after {latency(took)}{acknowledgements}",
+                tone,
+            )
+        case SiblingsKept(count=count):
+            return KeyEvent(
+                at, node, f"concurrent write: keeps {counted(count, 'sibling')}", "warn"
+            )
+        case ReadRepaired(replicas=replicas):
+            return KeyEvent(at, node, f"read repair updated {listed(replicas)}", "good")
+        case HintStored(target=target):
+            return KeyEvent(at, node, f"stored a hint for {target}")
+        case _:
+            return None

@@ -1,0 +1,308 @@
+"""Describes one node: its state in a sentence, and its current metrics beside their usual values.
+
+The usual value of a metric is its mean over the node's last minute, without the last few seconds. For a
+node that isn't reporting, only the views and hints of its peers are described.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from itertools import islice
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.membership.members import MemberState, NodeId
+from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.coverage import common_ring, state_of
+from tui.status.state.member_views import seen_alive_by
+from tui.status.stories.story import LATE_US
+from tui.status.text.event_log import disk_cause
+from tui.view.format import StatusLine, Tone, counted, duration, listed
+from tui.view.model import ClusterView, Memo, NodeView, Sample
+from tui.view.series import mean, operations, per_second, slowest_us
+
+NOW_US: Final = 2_000_000
+"""Microseconds over which a current value is averaged."""
+USUAL_LEAST: Final = 8
+"""The number of earlier samples needed for a usual value."""
+_SHORT_MAX: Final = 66
+BUSIER: Final = 1.4
+SLOWER: Final = 2.0
+SLOW_LEAST_US: Final = 8_000
+"""A p99 below this many microseconds is never reported as slow."""
+
+
+class Trend(Struct, frozen=True):
+    """The current and the usual value of a metric. Each is -1 if nothing was measured."""
+
+    now: float
+    usual: float
+
+    @property
+    def grown(self) -> float:
+        """The ratio of the current value to the usual value, or 1 if either is unknown."""
+        return self.now / self.usual if self.usual > 0 and self.now >= 0 else 1.0
+
+
+def trend(node: NodeView, now: int, value: Callable[[Sample], float]) -> Trend:
+    """Return the current and the usual value of one of a node's metrics. `value` extracts the
+    metric from a sample.
+    """
+    fresh = [value(s) for s in node.samples if s.at > now - NOW_US]
+    before = [value(s) for s in node.samples if s.at <= now - 2 * NOW_US]
+    usual = mean(before) if len(before) >= USUAL_LEAST else -1.0
+    return Trend(mean(fresh) if fresh else -1.0, usual)
+
+
+def puts(sample: Sample) -> float:
+    """Return the number of writes per second."""
+    return per_second(sample, sample.rates.puts)
+
+
+def gets(sample: Sample) -> float:
+    """Return the number of reads per second."""
+    return per_second(sample, sample.rates.gets)
+
+
+def median_ms(sample: Sample) -> float:
+    """Return the higher of the median read and write latencies, in milliseconds."""
+    return max(sample.rates.put_p50_us, sample.rates.get_p50_us) / 1_000
+
+
+def slowest_ms(sample: Sample) -> float:
+    """Return the higher of the p99 read and write latencies, in milliseconds."""
+    return slowest_us(sample) / 1_000
+
+
+def hints(sample: Sample) -> float:
+    """Return the number of hints that the node stores for other nodes."""
+    return float(sample.hints)
+
+
+def messages(sample: Sample) -> float:
+    """Return the number of messages sent per second."""
+    return per_second(sample, sum(sample.sent.values()))
+
+
+def lag_ms(sample: Sample) -> float:
+    """Return the maximum event loop lag, in milliseconds."""
+    return sample.lag_us / 1_000
+
+
+def memory_mb(sample: Sample) -> float:
+    """Return the resident memory, in megabytes."""
+    return sample.resident_bytes / 1_000_000
+
+
+def disk_kb(sample: Sample) -> float:
+    """Return the kilobytes written to disk per second."""
+    return per_second(sample, sample.disk_bytes) / 1_000
+
+
+def network_kb(sample: Sample) -> float:
+    """Return the kilobytes sent over the network per second."""
+    return per_second(sample, sample.bytes_out) / 1_000
+
+
+# --- status summary ------------------------------------------------------------------------------
+
+
+def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
+    """Summarize a node's state in one sentence, most severe problem first. The short form fits an
+    80-column screen.
+    """
+    node = view.nodes[name]
+    judged = agreement(view, now)
+    state = state_of(node, judged, now)
+    tone: Tone = "good" if state.well else "bad" if state.word in ("dead", "gone") else "warn"
+    if state.word == "refusing":
+        tone, parts = (
+            "bad",
+            [
+                f"cannot write to its disk ({disk_cause(node.refusal)})",
+                *_activity_clauses(node, now),
+            ],
+        )
+    elif not is_live(node, now) or not state.well:
+        parts = _absence_clauses(view, node, judged, now)
+    else:
+        parts = _activity_clauses(node, now)
+        if not parts:
+            parts = _healthy_clauses(view, node, judged, now)
+        elif node.hints or node.filling or node.drain is not None:
+            tone = "warn"
+    short = f"{name} {_join_clauses(parts[:2])}"
+    short = short if len(short) <= _SHORT_MAX else f"{name} {parts[0]}"
+    return StatusLine(f"{name} {_join_clauses(parts)}.", tone, short)
+
+
+def _join_clauses(parts: list[str]) -> str:
+    return " and ".join(filter(None, (", ".join(parts[:-1]), parts[-1])))
+
+
+def _absence_clauses(view: ClusterView, node: NodeView, judged: Agreement, now: int) -> list[str]:
+    state = state_of(node, judged, now)
+    if node.reported_at and not is_live(node, now):
+        parts = [f"has not reported for {duration(now - node.reported_at)}"]
+    elif node.silent_at and not node.reported_at:
+        parts = ["has not responded to any poll"]
+    else:
+        parts = ["is running but isolated" if state.cut_off else "is not confirmed alive"]
+    if state.said_by and state.word != "alive":
+        verb = "was" if state.word == "removed" else "is"
+        parts.append(
+            f"{verb} {state.word} according to {state.said_by} of {judged.subjects[node.name].observers} peers"
+        )
+    waiting = hints_stored_for(view, node.name, judged)
+    if waiting:
+        parts.append(
+            f"has {counted(sum(waiting.values()), 'hint')} waiting on {listed(list(waiting))}"
+        )
+    return parts
+
+
+def _activity_clauses(node: NodeView, now: int) -> list[str]:
+    parts: list[str] = []
+    if node.drain is not None:
+        parts.append("is drained" if node.drain.done else "is draining")
+    if node.filling:
+        waiting = f" (waiting for {node.waiting_on})" if node.waiting_on else ""
+        parts.append(f"is receiving {counted(node.filling, 'partition')}{waiting}")
+    if node.hints:
+        stored = " and ".join(f"{counted(h.count, 'hint')} for {h.target}" for h in node.hints)
+        if len(node.hints) > 2:
+            total = sum(hint.count for hint in node.hints)
+            stored = f"{counted(total, 'hint')} for {len(node.hints)} nodes"
+        oldest = min(hint.oldest_at for hint in node.hints)
+        parts.append(f"stores {stored} (oldest {duration(now - oldest)})")
+    load, p99 = trend(node, now, operations), trend(node, now, slowest_ms)
+    if load.grown >= BUSIER and load.now >= 1:
+        parts.append(f"has {load.grown:.1f}× its usual load")
+    if p99.grown >= SLOWER and p99.now * 1_000 >= SLOW_LEAST_US:
+        parts.append(f"has a p99 of {p99.now:.0f} ms (usually {p99.usual:.0f} ms)")
+    if node.health:
+        parts.append("has slowed its failure detector")
+    return parts
+
+
+def _healthy_clauses(view: ClusterView, node: NodeView, judged: Agreement, now: int) -> list[str]:
+    alive, peers = seen_alive_by(view, judged, node.name)
+    if peers:
+        parts = [f"is alive according to {alive} of {counted(peers, 'reporting peer')}"]
+    else:
+        parts = ["is the only reporting node"]
+    down = [
+        name
+        for name, b in node.beliefs.items()
+        if MemberState.SUSPECT <= b.state <= MemberState.DEAD
+    ]
+    if down:
+        parts.append(f"can't reach {listed(down)}")
+    load = trend(node, now, operations)
+    if load.now > 0:
+        parts.append(f"coordinates {load.now:.0f} operations per second")
+    return parts
+
+
+def hints_stored_for(view: ClusterView, name: NodeId, judged: Agreement) -> dict[NodeId, int]:
+    """Return the number of hints that each reporting node stores for this node."""
+    return {
+        other: depth.count
+        for other in judged.observers
+        for depth in view.nodes[other].hints
+        if depth.target == name and depth.count
+    }
+
+
+# --- rooms, partitions and traffic ---------------------------------------------------------------
+
+_ROOMS: Final = Memo[tuple[str, ...]](64)
+NAMED: Final = 8
+
+
+def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
+    """Return the number of rooms on a node, and the names of the first few."""
+    count = view.rooms.held.get(name, 0)
+    if not count:
+        return 0, ()
+
+    def find() -> tuple[str, ...]:
+        room_names = (
+            room.name
+            for room in view.rooms.by_name.values()
+            if any(place.node == name for place in room.places)
+        )
+        return tuple(islice(room_names, NAMED))
+
+    return count, _ROOMS.get(view.rooms.by_name, name, find)
+
+
+def owned_partitions(view: ClusterView, name: NodeId, now: int) -> list[list[int]]:
+    """Return the partitions that a node owns, grouped by its position in their preference lists.
+
+    A live node's own ring is used. Otherwise the majority's ring is used, because the peers might
+    have reassigned the node's partitions.
+    """
+    node = view.nodes[name]
+    ring = node.ring if is_live(node, now) else common_ring(view.nodes, now)
+    if ring is None or name not in ring.members:
+        return []
+    index = ring.members.index(name)
+    owned: list[list[int]] = [[] for _ in range(ring.replicas)]
+    for partition, owners in enumerate(ring.owners):
+        if index in owners:
+            owned[owners.index(index)].append(partition)
+    return owned
+
+
+def format_ranges(numbers: list[int]) -> str:
+    """Format sorted numbers as ranges, such as "0–2 7 12–13"."""
+    parts: list[str] = []
+    first = last = -2
+    for number in numbers:
+        if number == last + 1:
+            last = number
+            continue
+        if last >= 0:
+            parts.append(f"{first}" if first == last else f"{first}–{last}")
+        first = last = number
+    if last >= 0:
+        parts.append(f"{first}" if first == last else f"{first}–{last}")
+    return " ".join(parts)
+
+
+class LinkTraffic(Struct, frozen=True):
+    """Statistics about the recently traced messages from one node to another."""
+
+    sent: int
+    lost: int
+    """Number of overdue messages whose arrival was not reported."""
+    median_us: int
+    """Median transit time in microseconds, or -1 if unknown. It depends on the clocks of both
+    nodes, so it is unreliable across hosts.
+    """
+
+
+def link_traffic(view: ClusterView, source: NodeId, now: int) -> dict[NodeId, LinkTraffic]:
+    """Return the traffic statistics from `source` to each node that it sent messages to."""
+    times: dict[NodeId, list[int]] = {}
+    sent: Counter[NodeId] = Counter()
+    lost: Counter[NodeId] = Counter()
+    for message in view.messages.values():
+        if message.id[0] != source:
+            continue
+        sent[message.to] += 1
+        if message.received_at:
+            times.setdefault(message.to, []).append(message.received_at - message.sent_at)
+        elif now - message.sent_at > LATE_US:
+            lost[message.to] += 1
+    return {
+        to: LinkTraffic(count, lost[to], _median(times.get(to, []))) for to, count in sent.items()
+    }
+
+
+def _median(times: list[int]) -> int:
+    times.sort()
+    return max(0, times[len(times) // 2]) if times else -1

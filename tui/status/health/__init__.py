@@ -1,0 +1,1 @@
+"""Decides whether a cluster is healthy: the checks, their findings and the verdict."""

@@ -1,0 +1,478 @@
+"""Health checks: the conditions that need an operator's action, each as an alarm.
+
+An adapter checks the service of an external system and reports its own findings. The checks here
+apply to every cluster: absent members, disagreement, and the keys that clients cannot reach.
+"""
+
+from __future__ import annotations
+
+from typing import Final, get_args
+
+from msgspec.structs import replace
+
+from cluster.api.http_client import HANGS, REFUSES
+from cluster.findings import AlarmCode, Finding
+from cluster.membership.members import MemberState, NodeId, natural_order
+from cluster.snapshot import RingTable
+from tui.status.health.masters import architecture_of, leaders
+from tui.status.health.network_checks import check_network
+from tui.status.health.room_checks import check_room_code
+from tui.status.health.secrets import find_secret_mismatch
+from tui.status.health.voter_checks import check_voters, explain_missing_master
+from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.coverage import (
+    common_ring,
+    failing,
+    gone,
+    partitions_by_replica_count,
+    refuses_writes,
+    serves,
+    state_of,
+)
+from tui.status.state.legacy_findings import upgrade
+from tui.status.text.external_systems import unconnected_nodes_text
+from tui.status.text.incident_text import audit_was_early
+from tui.status.text.statements import present, restate
+from tui.view.format import joined
+from tui.view.model import ClusterView, NodeView
+
+UNHEALTHY_STATES: Final = frozenset(
+    ("refusing", "suspect", "dead", "removed", "gone", "paused", "silent")
+)
+"""States of a member that is unhealthy but has not left the cluster."""
+
+
+MEMBER_STATES: Final = UNHEALTHY_STATES | {"cut-off"}
+"""Subcodes of the alarms that group unhealthy members by state."""
+_RISKS: Final = UNHEALTHY_STATES | {"members-differ", "rings-differ"}
+"""Subcodes of the alarms that don't affect clients by themselves."""
+_RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(AlarmCode))}
+
+
+def run_checks(
+    view: ClusterView, judged: Agreement, now: int, *, requests_fail: bool
+) -> list[Finding]:
+    """Run all health checks and return the alarms, most severe first.
+
+    Alarms from an external system's adapter are included. Set `requests_fail` if a workload has
+    measured failures, so that no alarm says that clients are still being served.
+    """
+    reported = [finding for finding in view.troubles if finding.alarm]
+    own = _data_loss_alarms(view, now)
+    if not judged.observers:
+        return [*reported, *own, _no_reports_alarm(view)]
+    own += check_network(view, judged)
+    own += present(
+        check_key_availability(view, judged, now) or check_failing_operations(view, judged, now),
+        _no_master_alarm(view, judged, now),
+        _split_alarm(view, judged, now) or _unconnected_alarm(view, judged),
+        *(
+            _member_state_alarm(view, now, state, names)
+            for state, names in unhealthy_members(view, now).items()
+        ),
+        _failing_api_alarm(view, judged),
+        _disagreement_alarm(view, judged),
+    )
+    only_risks = all(
+        finding.subcode in _RISKS and finding.code != "writes-refused" for finding in own
+    )
+    if (
+        only_risks
+        and not requests_fail
+        and all(upgrade(finding).clients_served for finding in reported)
+    ):
+        own = [replace(finding, clients_served=True) for finding in own]
+    own += [*check_room_code(view, judged), *check_voters(view, judged, now)]
+    return sorted([*reported, *own], key=lambda finding: _RANK.get(finding.code, len(_RANK)))
+
+
+def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
+    alarms: list[Finding] = []
+    load = view.load
+    if load is not None and load.unreadable > 0 and not audit_was_early(view):
+        impact = f"{load.unreadable:,} acknowledged writes are lost"
+        writes = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
+        alarm = Finding("data-lost", impact, subcode="audit-failed")
+        alarms.append(restate(alarm, f"Data loss: {writes} cannot be read", f"{writes} are lost"))
+    if names := lost_disks(view, now):
+        impact, cause = "Keys might be lost", empty_disks_text(names, len(names))
+        alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
+        summary = f"{impact}: {empty_disks_text(names)}"
+        alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} lost their data"))
+    return alarms
+
+
+def _no_master_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    if architecture_of(view) == "masterless" or _has_agreed_master(view, now):
+        return None
+    if explained := explain_missing_master(view, judged, now):
+        return explained
+    impact = "not all nodes follow one master"
+    return Finding("no-master", impact, nodes=leaders(view, now), subcode="not-followed")
+
+
+def _unconnected_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
+    impact = unconnected_nodes_text(view, judged.observers)
+    return (
+        Finding("unconnected", impact, nodes=judged.observers, subcode="no-peers")
+        if impact
+        else None
+    )
+
+
+def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[NodeId]) -> Finding:
+    """Return the alarm for members in one of the `MEMBER_STATES`. The state becomes the alarm's
+    subcode.
+    """
+    code, impact = _alarm_code_for(view, now, state, names), member_state_text(state, names)
+    if code == "writes-refused":
+        impact = f"Writes fail: {disks_refuse(names, len(names))} them"
+    return Finding(code, impact, nodes=tuple(names), subcode=state)
+
+
+def _failing_api_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
+    names = nodes_with_failing_api(view, judged)
+    if not names:
+        return None
+    impact, cause = _api_failure(view, names, len(names))
+    alarm = Finding("member-away", impact, cause, tuple(names), subcode="http-fails")
+    return restate(alarm, failing_apis_text(view, names), _api_failure(view, names)[0])
+
+
+def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
+    unlinked = any(finding.code == "links-missing" for finding in view.troubles)
+    if not judged.all and not judged.sides and not unlinked:
+        dissenters = tuple(name for name, disputed in judged.differing.items() if disputed)
+        subject = f"{joined(dissenters, len(dissenters))} {'disagrees' if len(dissenters) == 1 else 'disagree'}"
+        return Finding(
+            "views-differ",
+            f"{subject} with the majority about membership",
+            nodes=dissenters,
+            subcode="members-differ",
+        )
+    if len(rings(view, judged)) > 1 and not nodes_with_different_table(view, judged):
+        return Finding(
+            "views-differ", f"{len(rings(view, judged))} {RINGS}", subcode="rings-differ"
+        )
+    return None
+
+
+def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
+    """Return the nodes that restarted with empty data directories. The result is empty unless so
+    many nodes did so that keys might have been lost.
+    """
+    live = [node for node in view.nodes.values() if is_live(node, now)]
+    new = {name for node in live for name in node.new_disks}
+    needed = max((node.write_quorum for node in live), default=0)
+    if len(new) < needed or not any(node.unproven and node.name in new for node in live):
+        return ()  # Every write still exists on at least one other disk.
+    return tuple(sorted(new, key=natural_order))
+
+
+def empty_disks_text(names: tuple[NodeId, ...], most: int = 5) -> str:
+    """Describe nodes that lost their data at the same time, without a final period."""
+    return f"{joined(names, most)} restarted together with empty data directories"
+
+
+def _split_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    """Return an alarm if the network is split.
+
+    The alarm names the nodes outside the largest group. If the two largest groups have the same
+    size, it names all groups.
+    """
+    if secret := find_secret_mismatch(view, judged, now):
+        return secret.alarm
+    sides = judged.sides
+    if not sides:
+        return None
+    if len(sides[0]) > len(sides[1]):
+        minority = tuple(name for side in sides[1:] for name in side)
+        return Finding(
+            "split",
+            f"{joined(minority, len(minority))} cannot reach the other nodes",
+            nodes=minority,
+            subcode="minority",
+        )
+    sides_text = " | ".join(" ".join(side) for side in sides)
+    all_nodes = tuple(name for side in sides for name in side)
+    return Finding(
+        "split", f"the sides {sides_text} cannot reach each other", nodes=all_nodes, subcode="even"
+    )
+
+
+RINGS: Final = "different rings are in use"
+
+
+def _alarm_code_for(view: ClusterView, now: int, state: str, names: list[NodeId]) -> AlarmCode:
+    if state != "refusing":
+        return "member-away"
+    return "writes-refused" if too_few_disks(view, now, names) else "copies-missing"
+
+
+def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
+    """Return whether too few disks accept writes to form a write quorum. `refusing` lists the nodes
+    whose disks reject writes.
+    """
+    live = sum(is_live(node, now) for node in view.nodes.values())
+    needed = max((node.write_quorum for node in view.nodes.values()), default=0)
+    return live - len(refusing) < needed
+
+
+def disks_refuse(names: list[NodeId], most: int = 5) -> str:
+    """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
+    of n1 and n2 reject".
+
+    If there are more than `most` nodes, they are counted instead of listed.
+    """
+    if len(names) == 1:
+        return f"{names[0]}'s disk rejects"
+    return f"the disks of {joined(names, most)} reject"
+
+
+def member_state_text(state: str, names: list[NodeId]) -> str:
+    """Describe members that share an unhealthy state, without a final period."""
+    subject, is_single = joined(names, len(names)), len(names) == 1
+    if state.replace(" ", "-") == "cut-off":
+        return f"{subject} {'is' if is_single else 'are'} running, but the other nodes cannot reach {'it' if is_single else 'them'}"
+    if state == "refusing":
+        return f"{subject} cannot store writes: {'its disk rejects' if is_single else 'their disks reject'} them"
+    return f"{subject} {'is' if is_single else 'are'} {'down' if state == 'gone' else state}"
+
+
+def unhealthy_members(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
+    """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
+    judged = agreement(view, now)
+    by_state: dict[str, list[NodeId]] = {}
+    already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
+    already_reported.update(nodes_with_failing_api(view, judged))
+    # These nodes respond to polls, and only a connection between them is missing.
+    unlinked = {name for t in view.troubles if t.code == "links-missing" for name in t.nodes}
+    already_reported.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
+    for name, node in view.nodes.items():
+        state = state_of(node, judged, now)
+        if state.word in UNHEALTHY_STATES and not (
+            state.word in ("silent", "dead") and name in already_reported
+        ):
+            by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
+    return by_state
+
+
+def nodes_with_failing_api(view: ClusterView, judged: Agreement) -> list[NodeId]:
+    """Return the masterless nodes that are alive but whose HTTP API is failing."""
+    return [
+        name
+        for name, node in view.nodes.items()
+        if node.window_fails
+        and judged.state(name) is MemberState.ALIVE
+        and node.process not in ("gone", "paused")
+    ]
+
+
+def failing_apis_text(view: ClusterView, names: list[NodeId], most: int = 5) -> str:
+    """Describe nodes whose HTTP APIs fail, without a final period.
+
+    If there are more than `most` nodes, they are counted instead of listed.
+    """
+    return ": ".join(_api_failure(view, names, most))
+
+
+def _api_failure(view: ClusterView, names: list[NodeId], most: int = 5) -> tuple[str, str]:
+    """Return the impact and the cause of failing HTTP APIs."""
+    failures = {view.nodes[name].window_fails for name in names}
+    if len(names) == 1:
+        return (
+            f"{names[0]} is not serving clients",
+            f"its HTTP API {api_failure_text(failures.pop())}",
+        )
+    symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
+    return f"{joined(names, most)} are not serving clients", f"their HTTP APIs {symptom}"
+
+
+def api_failure_text(stored: str) -> str:
+    """Return the display text for a stored value of `NodeView.window_fails`."""
+    texts = {REFUSES: "refuses connections", HANGS: "accepts connections but does not respond"}
+    return texts.get(stored, stored)
+
+
+def rings(view: ClusterView, judged: Agreement) -> set[str]:
+    """Return the digests of the rings that the live nodes use."""
+    tables = (view.nodes[name].ring for name in judged.observers)
+    return {ring.digest for ring in tables if ring is not None}
+
+
+def nodes_with_different_table(view: ClusterView, judged: Agreement) -> list[NodeId]:
+    """Return the nodes whose table of partition masters differs from that of the majority.
+
+    A difference alone raises no alarm, because nodes update their tables one at a time whenever a
+    slot moves. The adapter reports any effect on clients.
+    """
+    majority_ring = common_ring(view.nodes, view.at)
+    if majority_ring is None or not majority_ring.led:
+        return []
+    node_rings = ((name, view.nodes[name].ring) for name in judged.observers)
+    return [
+        name
+        for name, ring in node_rings
+        if ring is not None and ring.digest != majority_ring.digest
+    ]
+
+
+def check_key_availability(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    """Return an alarm if some keys are unavailable because too few nodes respond, or else None.
+
+    In a masterless cluster, fallback nodes replace unavailable owners. A write therefore needs only
+    a quorum of any nodes, and a read also needs one owner.
+    """
+    nodes, counts = view.nodes, partitions_by_replica_count(view.nodes, judged, now)
+    ring = common_ring(nodes, now)
+    if not judged.observers or all(nodes[name].ringless for name in judged.observers):
+        return None  # A cluster without a ring needs no owners.
+    reads = max(nodes[name].read_quorum for name in judged.observers)
+    writes = max(nodes[name].write_quorum for name in judged.observers)
+    if ring is None or not counts:
+        return replace(
+            _too_few_owners_alarm("owners-unknown", "No node reports a ring"),
+            short="No node reports a ring",
+        )
+    if not max(reads, writes):
+        return None
+    if ring.led or architecture_of(view) != "masterless":
+        below_quorum = sum(counts[: max(reads, writes)])
+        if not below_quorum:
+            return None
+        share = _share_of_keys(below_quorum, ring.partitions)
+        verb = "has" if below_quorum == ring.partitions else "have"
+        text = f"{share} {verb} too few replicas for a quorum"
+        return _too_few_owners_alarm("below-quorum", text)
+    up = {name for name, node in nodes.items() if serves(node, judged)}
+    largest_group = max((len(up & {*side}) for side in judged.parted), default=len(up))
+    if largest_group < max(reads, writes):
+        both = largest_group < min(reads, writes)
+        operation = "key" if both else "read" if reads > writes else "write"
+        text = "All reads and writes fail" if both else f"All {operation}s fail"
+        reachable = "1 is" if largest_group == 1 else f"{largest_group} are"
+        cause = f"the quorum is {max(reads, writes)} nodes, and {reachable} reachable"
+        return _too_few_owners_alarm(f"{operation}s-refused", text, cause)
+    copying = not judged.parted and any(nodes[name].filling_partitions for name in up)
+    unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
+    if not unreadable:
+        return None
+    text = f"{_share_of_keys(unreadable, ring.partitions)} cannot be read"
+    if unreadable == ring.partitions:
+        text = "No key can be read"
+    if unreadable == counts[0]:
+        return _too_few_owners_alarm("owners-down", text, "no replica is available")
+    if any(refuses_writes(node, now) for node in nodes.values()):
+        return _too_few_owners_alarm(
+            "owners-cannot-copy", text
+        )  # The alarm about writes reports the cause.
+    return _too_few_owners_alarm("owners-copying", text, "too many replicas are being transferred")
+
+
+def _too_few_owners_alarm(subcode: str, impact: str, cause: str = "") -> Finding:
+    return Finding("too-few-owners", impact, cause, subcode=subcode)
+
+
+RECENT_FAILURE_US: Final = 5_000_000
+"""Microseconds after an incident during which failed operations are attributed to that incident. It
+matches the period of `RecentOperations.failed_lately`.
+"""
+
+
+def check_failing_operations(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    """Return an alarm if many reads and writes fail on some nodes, or else None.
+
+    No alarm is raised if a known problem already explains the failures: the cluster is split, too
+    few nodes or disks remain, or a node is dead, has just returned or has a different secret.
+    """
+    nodes = failing(view.nodes, now)
+    refusing = [node.name for node in view.nodes.values() if refuses_writes(node, now)]
+    if (
+        not nodes
+        or judged.parted
+        or gone(view, judged)
+        or any(incident.ended > now - RECENT_FAILURE_US for incident in view.incidents)
+        or any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
+        or find_secret_mismatch(view, judged, now) is not None
+        or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))
+        or (refusing and too_few_disks(view, now, refusing))
+        or check_key_availability(view, judged, now) is not None
+    ):
+        return None
+    share = sum(n.recent.failed for n in nodes) / sum(n.recent.tried for n in nodes)
+    names = tuple(node.name for node in nodes)
+    where = f"at {joined(names)}"
+    if share > 0.5:
+        text = f"Most reads and writes fail {where}"
+    else:
+        text = f"{100 * share:.0f} % of recent reads and writes failed {where}"
+    return Finding("queries-refused", text, nodes=names, subcode="operations-fail")
+
+
+def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) -> bool:
+    """Return whether one of `nodes` fails every request even though the cluster has an elected
+    master.
+
+    This applies only to the `majority` architecture. Partial failures are ignored, because they are
+    normal during an election. Failures just after a node starts are ignored too.
+    """
+    newest = max(node.started_at for node in view.nodes.values())
+    return (
+        architecture_of(view) == "majority"
+        and _has_agreed_master(view, now)
+        and newest <= now - COPYING_US - RECENT_FAILURE_US
+        and any(node.recent.failed == node.recent.tried for node in nodes)
+    )
+
+
+COPYING_US: Final = 5_000_000
+"""Microseconds that a node has after startup to receive its partitions before an alarm is raised.
+"""
+
+
+def _count_unreadable_partitions(
+    view: ClusterView, ring: RingTable, up: set[NodeId], reads: int, now: int
+) -> int:
+    """Return the number of unreadable partitions, by the rules of `cluster.store.reads`.
+
+    An owner that is still receiving a partition doesn't count towards the read quorum. Fallback
+    nodes replace only owners that are down.
+    """
+    copying = {name: frozenset(view.nodes[name].filling_partitions) for name in up}
+    overdue = {
+        name for name in up
+        if view.nodes[name].started_at < now - COPYING_US or refuses_writes(view.nodes[name], now)
+    }  # fmt: skip
+    unreadable = 0
+    for partition, owners in enumerate(ring.owners):
+        owners_up = [ring.members[owner] for owner in owners if ring.members[owner] in up]
+        complete = [name for name in owners_up if partition not in copying[name]]
+        responses = len(complete) + min(len(up) - len(owners_up), max(0, reads - len(owners_up)))
+        unreadable += not complete or (
+            responses < reads and not overdue.isdisjoint({*owners_up} - {*complete})
+        )
+    return unreadable
+
+
+def _share_of_keys(partitions: int, total: int) -> str:
+    if partitions == total:
+        return "Every key"
+    return f"About {max(1, round(100 * partitions / total))} % of keys"
+
+
+def _has_agreed_master(view: ClusterView, now: int) -> bool:
+    """Return whether exactly one node acts as master and all live nodes follow it."""
+    acting = leaders(view, now)
+    masters = {n.rule.master for n in view.nodes.values() if is_live(n, now)}
+    return len(acting) == 1 and masters == set(acting)
+
+
+def _no_reports_alarm(view: ClusterView) -> Finding:
+    """Return the alarm for a cluster without reports, with the latest polling error as its cause."""
+    alarm = Finding("nobody-reports", "no node is reporting", subcode="no-reports")
+    last = max(view.nodes.values(), key=lambda node: node.silent_at, default=None)
+    if last is None or not last.poll_error:
+        return alarm
+    steps = {"refused": "start the nodes", "auth": "check the user name and the password"}
+    step = steps.get(last.poll_failure, "check that the nodes are running and reachable")
+    return replace(alarm, cause=last.poll_error, next_step=step)

@@ -1,0 +1,68 @@
+"""Reduces the findings about a cluster to a short status label, such as HEALTHY or DEGRADED."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from cluster.findings import Finding
+from tui.status.health.findings import assess
+from tui.view.model import ClusterView
+
+ClusterState = Literal[
+    "HEALTHY", "STARTING", "RECOVERING", "DEGRADED", "NETWORK SPLIT", "SPLIT BRAIN", "UNAVAILABLE",
+    "DATA LOSS", "NO DATA", "UNVERIFIED", "NO QUORUM", "DATA AT RISK",
+]  # fmt: skip
+
+_CRITICAL_STATES: Final[dict[ClusterState, tuple[str, ...]]] = {
+    "DATA LOSS": ("data-lost/audit-failed", "writes-discarded/acknowledged"),
+    "SPLIT BRAIN": ("several-masters/all-write",),
+    "NETWORK SPLIT": (
+        "split", "split-sides", "several-failed/cut-off", "several-failed/split", "links-cut/partition",
+        "links-missing/not-connected",
+    ),
+    "UNAVAILABLE": (
+        "queries-refused", "writes-refused", "too-few-owners", "master-missing/irreplaceable",
+        "master-missing/no-majority", "master-missing/electing",
+        "no-master/founders-not-started", "no-master/voters-down", "no-master/voters-lost-data",
+    ),
+}  # fmt: skip
+"""The codes, or codes with a subcode, that imply each state. The first state that applies wins."""
+_REPORTED_STATES: Final[dict[str, ClusterState]] = {
+    "data-lost": "DATA AT RISK", "data-diverges": "DATA AT RISK", "too-few-owners": "NO QUORUM",
+}  # fmt: skip
+"""The state for each code of an adapter's alarm, if no critical state applies. An adapter reports
+`too-few-owners` only if requests still succeed without a quorum.
+"""
+_RETURNING: Final = ("node-returning", "node-back", "several-failed/all-back")
+
+
+def cluster_state(view: ClusterView, now: int) -> ClusterState:
+    """Return the state of the cluster at time `now`."""
+    assessment = assess(view, now)
+    present = {key for finding in assessment.findings for key in _keys(finding)}
+    if "nobody-reports" in present:
+        launched = any(node.process in ("starting", "running") for node in view.nodes.values())
+        return "STARTING" if launched and assessment.tone == "plain" else "NO DATA"
+    if assessment.tone == "plain":
+        return "STARTING"
+    if assessment.tone == "good":
+        stages = (stage for each in view.observed.recoveries for stage in each.stages)
+        return "RECOVERING" if any(stage.state == "running" for stage in stages) else "HEALTHY"
+    reported = [finding for finding in view.troubles if finding.alarm]
+    codes = {finding.code for finding in reported}
+    for state, keys in _CRITICAL_STATES.items():
+        if present.difference(codes & _REPORTED_STATES.keys()).intersection(keys):
+            return state
+    for code, state in _REPORTED_STATES.items():
+        if code in codes:
+            return state
+    if reported and reported[0].subcode == "catching-up":
+        return "RECOVERING"
+    if assessment.line[0].code == "check-skipped" and not assessment.findings[0].alarm:
+        return "UNVERIFIED"
+    returning = present.intersection(_RETURNING) and not assessment.gone
+    return "RECOVERING" if returning and assessment.tone == "warn" else "DEGRADED"
+
+
+def _keys(finding: Finding) -> tuple[str, str]:
+    return finding.code, f"{finding.code}/{finding.subcode}"

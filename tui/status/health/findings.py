@@ -1,0 +1,312 @@
+"""Collects all findings about a cluster into one list.
+
+The list holds the alarms of `checks` and of the adapter, and the statements that describe the
+situation. The exit status, `--json`, the verdict and its click targets all derive from it. This
+module also decides which findings the verdict starts with, and `verdict` lays them out.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from cluster.analysis.node_clocks import significant_offset
+from cluster.findings import OUT_OF_REACH, Finding
+from cluster.membership.members import MemberState, NodeId
+from tui.status.health.causes import CAUSES
+from tui.status.health.checks import MEMBER_STATES, nodes_with_different_table, run_checks
+from tui.status.health.masters import architecture_of
+from tui.status.health.refusals import add_refusals, low_success_rate
+from tui.status.health.rooms import with_rooms
+from tui.status.health.situation import (
+    VerdictContext,
+    describe_absent,
+    describe_situation,
+    describe_startup,
+    lacking_replicas,
+)
+from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.coverage import gone, partitions_by_replica_count
+from tui.status.state.observed import skipped_text
+from tui.status.text.event_log import clock_text
+from tui.status.text.external_systems import JOIN_DATA, diverged_data, engine_info
+from tui.status.text.incident_text import accusations, audit_was_early
+from tui.status.text.statements import REPLICA_CODES, capitalized, identity, present, statement
+from tui.view.format import Tone, counted, duration, joined
+from tui.view.model import ClusterView, Memo
+
+LOST_US: Final = 10_000_000
+"""Microseconds for which the verdict mentions facts that the dashboard missed."""
+_IMPORTANT_NOTICES: Final = ("began-empty", "owns-nothing", "uneven-ownership")
+"""Codes of the notices that the full verdict includes even if the status line has no room."""
+
+
+class Assessment(Struct, frozen=True):
+    """The result of a cluster health check: all problems and notices, and their order in the status
+    line.
+    """
+
+    findings: tuple[Finding, ...]
+    """All findings: first the alarms by descending severity, and then the informational findings.
+    """
+    tone: Tone
+    line: tuple[Finding, ...]
+    """The findings that compete for the status line, in reading order."""
+    lead: int
+    """The number of findings in `line` that precede a reminder of absent nodes."""
+    extra: tuple[Finding, ...]
+    """Findings that follow the line unless it already covers them."""
+    unexplained: tuple[Finding, ...]
+    """Findings in `line` that can name an absent node without saying that it is absent."""
+    gone: tuple[NodeId, ...]
+    """The absent nodes, which every verdict must name."""
+
+
+class _Draft(NamedTuple):
+    tone: Tone
+    line: list[Finding]
+    lead: int
+
+    def preceded_by(self, alarm: Finding, lead: int) -> _Draft:
+        """Return a copy of the draft status line with a more severe alarm at the start. The count
+        of available replicas is removed.
+        """
+        return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
+
+
+_ASSESSMENTS: Final = Memo[Assessment](8)
+
+
+def findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
+    """Return all findings about the cluster at time `now`, most important first."""
+    return assess(view, now).findings
+
+
+def assess(view: ClusterView, now: int) -> Assessment:
+    """Assess the cluster's health at time `now`. Return all problems and notices, and their order
+    in the status line.
+    """
+    return _ASSESSMENTS.get(view, now, lambda: _assess(view, now))
+
+
+def _assess(view: ClusterView, now: int) -> Assessment:
+    judged = agreement(view, now)
+    alarms = run_checks(view, judged, now, requests_fail=low_success_rate(view, now) is not None)
+    case = VerdictContext(
+        view,
+        now,
+        judged,
+        partitions_by_replica_count(view.nodes, judged, now),
+        gone(view, judged),
+        alarms,
+    )
+    situation = _add_reported(case, *describe_situation(case))
+    draft = _add_service(case, situation) if judged.observers else situation
+    tone, line, lead = _add_losses(case, _add_causes(case, draft))
+    if view.lost and now - view.lost_at < LOST_US:
+        events = counted(view.lost, "event")
+        line = [
+            *line,
+            statement("facts-missed", f"The dashboard missed {events}"),
+        ]
+    skipped = [
+        statement(
+            "check-skipped", skipped_text(check), skipped_text(check, brief=True), nodes=check.nodes
+        )
+        for check in view.observed.skipped_checks
+    ]
+    # A cluster that couldn't be checked completely must not be reported as healthy.
+    line = [*skipped, *line] if tone == "good" else [*line, *skipped]
+    if tone == "good" and (case.gone or alarms or skipped):
+        tone = "warn"
+    restated = {identity(finding): finding for finding in line if finding.alarm}
+    case = case._replace(alarms=[restated.get(identity(finding), finding) for finding in alarms])
+    extra = [*_extra_findings(case), *skipped]
+    notices = (finding for finding in (*line, *extra, *view.troubles) if not finding.alarm)
+    return Assessment(
+        findings=(*case.alarms, *dict.fromkeys(notices)),
+        tone=tone,
+        line=tuple(line),
+        lead=lead,
+        extra=tuple(extra),
+        unexplained=tuple(finding for finding in line if finding not in situation.line),
+        gone=case.gone,
+    )
+
+
+def _without_replicas(line: list[Finding]) -> list[Finding]:
+    return [finding for finding in line if finding.code not in REPLICA_CODES]
+
+
+def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Draft:
+    """Add an external system's findings to the status line: alarms at the start, and notices after
+    the main message.
+    """
+    reported = case.view.troubles
+    # The statement about silent nodes already covers nodes that are out of reach.
+    notices = [t for t in reported if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes)]
+    # A message about a recent start must not displace the notice that the data might be lost.
+    first = [t for t in notices if t.code == "began-empty" and tone == "good"]
+    line = [*first, *line[:1], *(t for t in notices if t not in first), *line[1:]]
+    alarms = [finding for finding in reported if finding.alarm]
+    if not alarms:
+        return _Draft(tone, line, int(architecture_of(case.view) != "masterless"))
+    if lacking_replicas(case) is None:
+        line = _without_replicas(line)
+    return _Draft("bad", [*alarms, *line], len(alarms))
+
+
+def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
+    """Add the findings about unavailable rooms and rejected requests to the draft status line."""
+    view, now = case.view, case.now
+    own = [finding for finding in case.alarms if finding not in view.troubles]
+    tone, before = with_rooms(view, now, draft.tone, draft.line)
+    tone, line = add_refusals(view, now, tone, before, own)
+    draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
+    if engine_info(view) is not None or case.judged.parted or len(own) < len(case.alarms):
+        return draft
+    refused = next((finding for finding in own if finding.code == "too-few-owners"), None)
+    if refused is None or (describe_startup(case) and not describe_absent(case)):
+        return draft
+    return draft.preceded_by(refused, draft.lead + 1)
+
+
+def _add_causes(case: VerdictContext, draft: _Draft) -> _Draft:
+    """Add the alarms that identify a root cause to the draft status line.
+
+    An alarm that doesn't affect clients yet is placed after any more severe problem.
+    """
+    causes = [finding for finding in case.alarms if finding.subcode in CAUSES]
+    if any(
+        (finding.code, finding.subcode) == ("master-missing", "no-majority")
+        for finding in draft.line
+    ):
+        causes = [finding for finding in causes if finding.subcode != "voters-down"]
+    if not causes:
+        return draft
+    line = draft.line
+    if any(finding.code == "application-stopped" for finding in causes):
+        line = [finding for finding in line if finding.code not in ("rooms-well", "rooms-given-up")]
+    if any(finding.code == "no-master" for finding in causes):
+        line = [finding for finding in line if finding.subcode != "not-elected-yet"]
+    if not all(finding.clients_served for finding in causes):
+        causes.sort(key=lambda finding: finding.clients_served)
+        return _Draft("bad", [*causes, *_without_replicas(line)], draft.lead + 1)
+    if draft.tone in ("plain", "good"):
+        return _Draft("warn", [*causes, *line], draft.lead + 1)
+    return draft._replace(line=[*line[:1], *causes, *line[1:]])
+
+
+def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
+    """Put warnings about data loss at the start of the status line. They cover acknowledged writes
+    that are lost or might be lost.
+    """
+    view, load, lead = case.view, case.view.load, max(draft.lead, 1)
+    if lost := case.alarm("audit-failed"):
+        draft = _Draft("bad", [lost, *draft.line], lead)
+    elif load is not None and load.unreadable > 0 and audit_was_early(view):
+        share, age = (
+            f"{load.unreadable:,} of {load.audited:,}",
+            duration(case.now - view.audited_at),
+        )
+        early = statement(
+            "audit-early",
+            f"{share} acknowledged writes were unreadable {age} ago",
+            f"{share} writes were unreadable {age} ago",
+            detail="before hinted handoff finished",
+        )
+        draft = _Draft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
+    if disks := case.alarm("new-disks"):
+        draft = draft.preceded_by(disks, lead)
+    return draft
+
+
+def _extra_findings(case: VerdictContext) -> list[Finding]:
+    """Return additional problems to list in the full health summary, so that the summary always
+    explains the command's exit status.
+    """
+    view, judged = case.view, case.judged
+    extra = [t for t in view.troubles if t.alarm or t.code in _IMPORTANT_NOTICES]
+    if not judged.observers or view.sample is not None:
+        return extra
+    own = [finding for finding in case.alarms if finding not in view.troubles]
+    extra += [
+        finding for finding in own if finding.subcode in CAUSES and finding.subcode != "voters-down"
+    ]
+    if judged.all:
+        extra += present(_other_tables(view, judged), case.alarm("rings-differ"))
+    extra += [*_remedies(view, judged), *_draining(view, judged), *_wrong_clocks(view, judged)]
+    if judged.all:
+        extra += [finding for finding in own if finding.code == "too-few-owners"]
+    extra += _by_first_node(view, [finding for finding in own if finding.subcode in MEMBER_STATES])
+    accused = [name for name, accusers in judged.doubts.items() if accusers]
+    extra += present(case.alarm("http-fails"))
+    if accused and not judged.parted:  # The statement about a split already names its sides.
+        extra.append(statement("accusations", accusations(view, judged), nodes=accused))
+    return extra
+
+
+def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
+    return sorted(alarms, key=lambda finding: list(view.nodes).index(finding.nodes[0]))
+
+
+def _other_tables(view: ClusterView, judged: Agreement) -> Finding | None:
+    outdated = nodes_with_different_table(view, judged)
+    if not outdated or view.troubles:
+        return None
+    text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
+    return statement("tables-differ", text, nodes=outdated)
+
+
+def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return the steps that rejoin a split cluster or diverged databases."""
+    engine = engine_info(view)
+    reconnect_steps = engine.mends if judged.sides and engine is not None else ()
+    steps = [
+        statement("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
+        for condition, action in reconnect_steps
+    ]
+    for finding in diverged_data(view):
+        text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
+        steps.append(statement("remedy", text, subcode="join-data", nodes=finding.nodes))
+    return steps
+
+
+def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return a notice for each node that is transferring its partitions to other nodes."""
+    statements: list[Finding] = []
+    for name in judged.observers:
+        drain = view.nodes[name].drain
+        if drain is None or drain.done or judged.state(name) is not MemberState.ALIVE:
+            continue
+        text = f"{name} {'is leaving' if drain.leaving else 'is being drained'}"
+        subcode = "leaving" if drain.leaving else "staying"
+        detail = drain.waiting_on and f"and is waiting for {drain.waiting_on}"
+        statements.append(
+            statement("node-draining", text, subcode=subcode, nodes=[name], detail=detail)
+        )
+    return statements
+
+
+def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return a warning for each node whose clock is skewed. If most nodes have the same offset,
+    warn about the local clock instead.
+    """
+    ahead = [view.nodes[name].clock_ahead_us for name in judged.observers]
+    median = sorted(ahead)[len(ahead) // 2] if ahead else 0
+    wrong = [
+        statement(
+            "clock-skew",
+            clock_text(f"{name}'s", offset - median).text,
+            subcode="node",
+            nodes=[name],
+        )
+        for name, offset in zip(judged.observers, ahead, strict=True)
+        if significant_offset(offset, median)
+    ]
+    if median:
+        wrong.insert(
+            0, statement("clock-skew", clock_text("This computer's", -median).text, subcode="local")
+        )
+    return wrong

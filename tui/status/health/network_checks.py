@@ -1,0 +1,157 @@
+"""Health checks for network paths that carry only a part of the traffic between two nodes.
+
+The nodes report only conclusive evidence (`cluster.runtime.reachability`), so no threshold applies here.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from cluster.findings import Finding
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import PathProblem
+from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.state.agreement import Agreement
+from tui.status.text.statements import with_verb
+from tui.view.format import joined
+from tui.view.model import ClusterView, NodeView
+
+_TCP_ERRORS: Final = {"timeout": "time out", "refused": "are refused", "closed": "are closed"}
+
+
+class _Path(NamedTuple):
+    """A network problem between two nodes, together with the node that reports it."""
+
+    node: NodeId
+    problem: PathProblem
+
+
+def check_network(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Return one alarm for each kind of network problem that the live nodes report."""
+    paths = [
+        _Path(name, problem)
+        for name in judged.observers
+        for problem in view.nodes[name].path_problems
+        if not _has_other_explanation(view, judged, view.nodes[name], problem)
+    ]
+    tcp = [path for path in paths if path.problem.kind == "tcp-blocked"]
+    exhausted = in_order(path.node for path in tcp if path.problem.error == "too-many-files")
+    # A node without free file descriptors doesn't accept connections either.
+    tcp = [
+        path for path in tcp if path.node not in exhausted and path.problem.peer not in exhausted
+    ]
+    alarms = [_too_many_files(exhausted)] if exhausted else []
+    if tcp:
+        alarms.append(_tcp_blocked(view, tcp))
+    if udp := [path for path in paths if path.problem.kind == "udp-blocked"]:
+        alarms.append(_udp_blocked(udp))
+    if mtu := [path for path in paths if path.problem.kind == "mtu-too-small"]:
+        alarms.append(_mtu_too_small(mtu))
+    return alarms
+
+
+def _has_other_explanation(
+    view: ClusterView, judged: Agreement, node: NodeView, problem: PathProblem
+) -> bool:
+    """Return whether a connectivity problem is explained by an injected fault or by the peer being
+    down.
+    """
+    peer = view.nodes.get(problem.peer)
+    if peer is None or peer.departed or peer.process in ("gone", "paused"):
+        return True
+    if node.faults or peer.faults:
+        return True
+    state = judged.state(peer.name)
+    if problem.kind == "udp-blocked":  # Blocked UDP makes a running peer look dead.
+        return state is MemberState.LEFT
+    return state is not None and state >= MemberState.DEAD
+
+
+def _endpoints(paths: list[_Path]) -> tuple[NodeId, ...]:
+    return in_order(name for path in paths for name in (path.node, path.problem.peer))
+
+
+def _describe_paths(paths: list[_Path], most: int) -> str:
+    """Describe where network problems occur. If all affected connections involve one node, the text
+    names that node. Otherwise it lists all nodes involved.
+    """
+    ends = _endpoints(paths)
+    shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]
+    if len(shared) != 1:
+        return f"between {joined(ends, most)}"
+    peers = [name for name in ends if name not in shared]
+    return f"between {shared[0]} and {len(peers)} peers"
+
+
+def _lacks_quorum(node: NodeView, paths: list[_Path]) -> bool:
+    """Return whether the blocked paths leave the node without its master or without a quorum."""
+    blocked = {path.problem.peer for path in paths if path.node == node.name}
+    running = {name for name, belief in node.beliefs.items() if belief.state <= MemberState.SUSPECT}
+    reachable = (running - blocked) | {node.name}
+    if node.architecture == "masterless":
+        return len(reachable) < max(node.read_quorum, node.write_quorum)
+    if node.rule.leads and node.voting is not None:
+        return 2 * len(reachable.intersection(node.voting.founders)) <= len(node.voting.founders)
+    return node.rule.master not in reachable
+
+
+def _tcp_blocked(view: ClusterView, paths: list[_Path]) -> Finding:
+    reporters = in_order(path.node for path in paths)
+    failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
+    errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
+    return diagnose(
+        "queries-refused" if failing else "links-missing",
+        "tcp-blocked",
+        _endpoints(paths),
+        impact=f"Requests fail at {joined(failing)}" if failing else "Some requests can fail",
+        cause=f"TCP connections {_describe_paths(paths, 5)} {errors}, although UDP passes",
+        next_step="allow TCP on the gossip port in every firewall between these nodes",
+        short=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_step="open the gossip port for TCP",
+        link="matrix",
+    )
+
+
+def _too_many_files(names: tuple[NodeId, ...]) -> Finding:
+    return diagnose(
+        "links-missing",
+        "too-many-files",
+        names,
+        impact=f"{joined(names)} cannot connect to other nodes",
+        cause="the limit of open files is reached",
+        next_step=f"raise the limit (`ulimit -n`) and restart {joined(names)}",
+        short=f"{with_verb(names, 'is', 'are', SHORT_NAMES_MAX)} out of file descriptors",
+        short_step="raise `ulimit -n`",
+        link="node",
+    )
+
+
+def _udp_blocked(paths: list[_Path]) -> Finding:
+    return diagnose(
+        "links-missing",
+        "udp-blocked",
+        _endpoints(paths),
+        impact="Running nodes can be declared dead",
+        cause=f"UDP probes {_describe_paths(paths, 5)} get no response, although TCP passes",
+        next_step="allow UDP on the gossip port in every firewall between these nodes",
+        short=f"UDP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_step="open the gossip port for UDP",
+        link="matrix",
+    )
+
+
+def _mtu_too_small(paths: list[_Path]) -> Finding:
+    size = min(path.problem.segment_bytes for path in paths)
+    return diagnose(
+        "links-missing",
+        "mtu-too-small",
+        _endpoints(paths),
+        impact="Large requests and transfers stall",
+        cause=f"TCP segments of about {size:,} bytes are lost {_describe_paths(paths, 5)}, "
+        "although small packets pass",
+        next_step="lower the MTU of the nodes' interfaces to that of the path, "
+        "or allow the ICMP messages of path MTU discovery",
+        short=f"Large packets are lost {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_step="lower the MTU of their interfaces",
+        link="matrix",
+    )

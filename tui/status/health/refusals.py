@@ -1,0 +1,134 @@
+"""Describes rejected operations: their share, and the disks that reject writes.
+
+Gossip cannot detect a full disk, because all nodes stay alive. These statements use the nodes' reports about
+their disks and the workload's results of the last ten seconds. They say that writes fail only if that was
+measured, or if fewer working disks remain than the write quorum. Otherwise a full disk only costs replicas.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tui.status.health.checks import disks_refuse, too_few_disks
+from tui.status.health.masters import architecture_of
+from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes
+from tui.status.state.legacy_findings import has_full_disk
+from tui.status.text.event_log import disk_cause
+from tui.status.text.statements import restate, statement
+from tui.view.format import Tone, joined
+from tui.view.model import ClusterView
+
+SPAN_US: Final = 10_000_000
+"""Length in microseconds of the period over which operations are counted."""
+CURRENT_US: Final = 1_000_000
+"""The span of the operations that count as current."""
+STALE_US: Final = 2_000_000
+"""Microseconds without new results after which the workload is ignored."""
+TRIED_LEAST: Final = 20
+REASON_MAX: Final = 32
+
+
+class SuccessRate(NamedTuple):
+    """The number of attempted and of successful operations within the last `SPAN_US`."""
+
+    tried: int
+    answered: int
+
+    def __str__(self) -> str:
+        return f"{100 * self.answered // self.tried} %"
+
+
+def low_success_rate(view: ClusterView, now: int) -> SuccessRate | None:
+    """Return the workload's success rate if it has been persistently too low, or else None."""
+    tallies = view.court.tallies
+    if not tallies or now - tallies[-1].at > STALE_US:
+        return None
+    until = tallies[-1].at
+    if tallies[0].began > until - SPAN_US:
+        return None
+    recent = [tally for tally in tallies if tally.began >= until - SPAN_US]
+    share = SuccessRate(sum(t.tried for t in recent), sum(t.succeeded for t in recent))
+    if share.tried < TRIED_LEAST or share.answered >= MIN_SUCCESS_RATE * share.tried:
+        return None
+    second_half = [tally for tally in recent if tally.began >= until - SPAN_US // 2]
+    latest_share = SuccessRate(
+        sum(t.tried for t in second_half), sum(t.succeeded for t in second_half)
+    )
+    # The failures must persist. The statement about an incident covers a short outage.
+    recovered = (
+        not latest_share.tried or latest_share.answered >= MIN_SUCCESS_RATE * latest_share.tried
+    )
+    return None if recovered else share
+
+
+def current_share(view: ClusterView) -> SuccessRate | None:
+    """Return the success rate of the workload's operations in the last second, or None if no
+    operation finished.
+    """
+    tallies = view.court.tallies
+    current = [tally for tally in tallies if tally.at > tallies[-1].at - CURRENT_US]
+    share = SuccessRate(sum(t.tried for t in current), sum(t.succeeded for t in current))
+    return share if share.tried else None
+
+
+def add_refusals(
+    view: ClusterView, now: int, tone: Tone, line: list[Finding], alarms: Sequence[Finding]
+) -> tuple[Tone, list[Finding]]:
+    """Add messages about rejected operations to the status line. Errors that nodes and disks report
+    come first, followed by the workload's success rate.
+    """
+    failed = [finding for finding in alarms if finding.subcode == "operations-fail"]
+    tone = "bad" if failed else tone
+    share = low_success_rate(view, now)
+    low_success: list[Finding] = []
+    if share is not None and not failed and architecture_of(view) == "masterless":
+        text = f"Only {share} of operations succeeded in {SPAN_US // 1_000_000} s"
+        low_success = [statement("few-answered", text)]
+    refusing = [node for node in view.nodes.values() if refuses_writes(node, now)]
+    if not refusing:
+        return (
+            ("bad", [*line[:1], *low_success, *line[1:]])
+            if low_success
+            else (tone, [*failed, *line])
+        )
+    names = [node.name for node in refusing]
+    cause = disk_cause(refusing[0].refusal)
+    cause = cause if len(cause) <= REASON_MAX else ""
+    if low_success or too_few_disks(view, now, names):
+        disks = disks_refuse(names)
+        text = f"Writes fail: {disks} them{cause and f' ({cause})'}"
+        return "bad", [
+            _disk_finding(alarms, names, text, f"Writes fail: {disks} them"),
+            *low_success,
+            *line,
+        ]
+    is_single = len(names) == 1
+    disk_label = "its disk" if is_single else "their disks"
+    if has_full_disk(refusing[0]):
+        reason = f"{disk_label} {'is' if is_single else 'are'} full"
+    else:
+        reason = (
+            f"{disk_label} {'rejects' if is_single else 'reject'} writes{cause and f': {cause}'}"
+        )
+    missing_replicas = "a replica" if is_single else f"up to {len(names)} replicas"
+    served = tone != "bad" and not any(finding.code == "too-few-owners" for finding in alarms)
+    short = f"{joined(names)} cannot store writes ({reason})"
+    effect = f"{'requests succeed, but ' if served else ''}keys lack {missing_replicas}"
+    disks = _disk_finding(alarms, names, f"{short}; {effect}", short)
+    rest = [finding for finding in line if finding.code != "replicas-available"]
+    return "bad" if tone == "bad" else "warn", [*failed, disks, *rest]
+
+
+def _disk_finding(alarms: Sequence[Finding], names: list[NodeId], text: str, short: str) -> Finding:
+    """Return a message about disks that reject writes.
+
+    Normally the message is an alarm. If the same nodes have more severe problems, it is only
+    informational.
+    """
+    for alarm in alarms:
+        if alarm.subcode == "refusing" and list(alarm.nodes) == names:
+            return restate(alarm, text, short)
+    return statement("disk-refuses-writes", text, short, nodes=names)

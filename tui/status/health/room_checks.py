@@ -1,0 +1,159 @@
+"""Health checks for room code: the `--rooms` file, the worker process and quarantined rooms.
+
+Nodes of earlier releases don't report their room code, and are left out.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from cluster.rooms.jobs import printable
+from cluster.snapshot import RoomCode
+from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.state.agreement import Agreement
+from tui.status.text.statements import agreeing, present, with_verb
+from tui.view.format import counted, joined
+from tui.view.model import ClusterView
+
+FIXED_BY_RESTARTS: Final = ("rooms-file-missing", "rooms-file-differs", "room-quarantined")
+"""Subcodes of the alarms that must not hold up a rolling update of the rooms file."""
+ROOMS_NAMED_MAX: Final = 3
+ERROR_MAX: Final = 200
+"""Maximum number of characters of a worker's error that an alarm includes."""
+
+_Reports = dict[NodeId, RoomCode]
+
+
+def check_room_code(view: ClusterView, judged: Agreement) -> list[Finding]:
+    """Check the application code that defines rooms on each live node, and return an alarm for each
+    problem, such as differing versions.
+    """
+    reports = {
+        name: code for name in judged.observers if (code := view.nodes[name].room_code) is not None
+    }
+    if not reports:
+        return []
+    return present(
+        _worker_fails(reports),
+        _kind_missing(reports),
+        _quarantined(reports),
+        _file_missing(reports),
+        _file_differs(reports),
+    )
+
+
+def _all_run(reports: _Reports) -> bool:
+    return not any(code.unrunnable_count for code in reports.values())
+
+
+def _file_missing(reports: _Reports) -> Finding | None:
+    names = in_order(name for name, code in reports.items() if not code.digest)
+    loaded = in_order(name for name, code in reports.items() if code.digest)
+    if not names or not loaded:
+        return None
+    return diagnose(
+        "views-differ",
+        "rooms-file-missing",
+        names,
+        impact=f"{joined(names)} cannot run user-defined rooms",
+        cause=f"{with_verb(loaded, 'has', 'have')} a --rooms file, "
+        f"and {with_verb(names, 'has', 'have')} none",
+        next_step=f"restart {joined(names)} with the same --rooms file",
+        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no --rooms file",
+        short_step=f"restart {agreeing(names, 'it', 'them')} with the file of {loaded[0]}",
+        link="rooms",
+        clients_served=_all_run(reports),
+    )
+
+
+def _file_differs(reports: _Reports) -> Finding | None:
+    """Return an alarm for the nodes whose rooms file differs from the most common version."""
+    versions = {name: (code.digest, code.kinds) for name, code in reports.items() if code.digest}
+    counts = Counter(versions.values())
+    if len(counts) < 2:
+        return None
+    common = counts.most_common(1)[0][0]
+    names = in_order(name for name, version in versions.items() if version != common)
+    others = in_order(versions.keys() - names)
+    return diagnose(
+        "views-differ",
+        "rooms-file-differs",
+        names,
+        impact="A room can behave differently when it moves to another node",
+        cause=f"the --rooms file of {joined(names)} differs from that of {joined(others)}",
+        next_step="restart the outdated nodes with the current file, one at a time",
+        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} a different --rooms file",
+        short_step="give all nodes the same file",
+        link="rooms",
+        clients_served=_all_run(reports),
+    )
+
+
+def _kind_missing(reports: _Reports) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.unrunnable_count}
+    if not affected:
+        return None
+    names, count = in_order(affected), sum(code.unrunnable_count for code in affected.values())
+    kinds = sorted({kind for code in affected.values() for kind in code.missing_kinds})
+    return diagnose(
+        "application-stopped",
+        "room-kind-missing",
+        names,
+        impact=f"{counted(count, 'room rejects', 'rooms reject')} every call",
+        cause=f"no --rooms file on {joined(names)} defines {_examples(kinds, len(kinds))}",
+        next_step=f"restart {joined(names)} with a --rooms file that defines every kind in use",
+        short=f"{with_verb(names, 'lacks', 'lack', SHORT_NAMES_MAX)} the code for {counted(count, 'room')}",
+        short_step=f"restart {agreeing(names, 'it', 'them')} with the right --rooms file",
+        link="rooms",
+    )
+
+
+def _quarantined(reports: _Reports) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.quarantined_count}
+    if not affected:
+        return None
+    names, count = in_order(affected), sum(code.quarantined_count for code in affected.values())
+    rooms = sorted(room for code in affected.values() for room in code.quarantined)
+    subject = counted(count, "room is", "rooms are")
+    return diagnose(
+        "application-stopped",
+        "room-quarantined",
+        names,
+        impact=f"{subject} quarantined on {joined(names)}",
+        cause=f"the code of {_examples(rooms, count)} failed repeatedly",
+        next_step="run `masterless rooms` to see the error, fix the --rooms file, "
+        "restart the nodes one at a time, and open the room again",
+        short=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
+        short_step="`masterless rooms` shows the error",
+        link="rooms",
+    )
+
+
+def _worker_fails(reports: _Reports) -> Finding | None:
+    names = in_order(name for name, code in reports.items() if code.worker_error)
+    if not names:
+        return None
+    error = printable(reports[names[0]].worker_error)[:ERROR_MAX].rstrip(".")
+    return diagnose(
+        "application-stopped",
+        "room-worker-fails",
+        names,
+        impact=f"User-defined rooms on {joined(names)} reject every call",
+        cause=f"the worker process cannot start ({error})",
+        next_step=f"repair the --rooms file on {joined(names)}",
+        short=f"The room worker cannot start on {joined(names, SHORT_NAMES_MAX)}",
+        short_step="repair the --rooms file",
+        link="rooms",
+    )
+
+
+def _examples(names: list[str], count: int) -> str:
+    """Format a list of names for a message, such as "`a`, `b` and 5 more". `count` is the total
+    number of names.
+    """
+    shown = names[:ROOMS_NAMED_MAX]
+    text = ", ".join(f"`{printable(name)}`" for name in shown)
+    return f"{text} and {count - len(shown):,} more" if count > len(shown) else text

@@ -1,0 +1,499 @@
+"""Lays out rooms in one lane per node, and checks that each room runs exactly once.
+
+The checks find rooms that run twice, rooms that are quarantined after repeated crashes, rooms that
+no node serves, and rooms that are being restarted after a node failure. Only rooms that might have
+a problem are inspected individually, so ten thousand healthy rooms add almost no cost.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from msgspec import Struct
+
+from cluster.findings import Finding
+from cluster.membership.members import NOBODY, NodeId
+from cluster.rooms.behaviour import room_key
+from cluster.store.ring import partition_of
+from tui.status.state.agreement import Agreement, agreement, is_live, sides
+from tui.status.state.coverage import common_ring, serves
+from tui.status.text.event_log import recovery_times
+from tui.status.text.statements import statement
+from tui.view.format import Tone, counted, duration, joined
+from tui.view.model import (
+    ClusterView,
+    Memo,
+    NodeView,
+    RoomMove,
+    RoomPlace,
+    RoomsRecovery,
+    RoomView,
+)
+
+# --- lanes: the rooms of each node, in ring order -------------------------------------------------
+#
+# A room instance counts as running while its node is reporting or is not known to have stopped.
+# An instance on a dead node is an orphan until the room runs elsewhere. A room
+# that has just moved stays briefly in its old lane, so that the user can follow the move.
+
+LINGER_US: Final = 1_200_000
+"""Microseconds for which a room that has just moved is marked in its old and new lanes."""
+
+RoomMark = Literal[
+    "serving", "arrived", "starting", "moving", "left", "orphan", "behind", "twin", "failed"
+]
+"""The display state of a room in a lane.
+
+- `left`: the room has moved to `RoomCell.to`.
+- `orphan`: the room's node died, and no other node serves the room yet.
+- `behind`: a stale instance on a stopped or fenced node, while the room runs elsewhere.
+"""
+
+
+class RoomCell(NamedTuple):
+    """A room as it is displayed in one node's list of rooms."""
+
+    spot: int
+    room: str
+    mark: RoomMark
+    to: NodeId = NOBODY
+    """The node to which the room is moving or has moved."""
+
+
+def can_host_rooms(node: NodeView | None, now: int, judged: Agreement) -> bool:
+    """Return whether the rooms that a node last reported are presumed to be running.
+
+    A node that is disconnected from the dashboard is presumed to run unless its peers suspect it.
+    """
+    if node is None or node.process in ("gone", "paused") or node.departed:
+        return False
+    return is_live(node, now) or (not node.connected and serves(node, judged))
+
+
+def room_host_liveness(view: ClusterView, now: int, judged: Agreement) -> dict[NodeId, bool]:
+    """Return, for each node that hosts or has hosted a room, whether its rooms are presumed to be
+    running.
+    """
+    return {name: can_host_rooms(view.nodes.get(name), now, judged) for name in view.rooms.held}
+
+
+def is_instance_running(view: ClusterView, place: RoomPlace, alive: dict[NodeId, bool]) -> bool:
+    """Return whether a room instance belongs to the current process of a running node."""
+    node = view.nodes.get(place.node)
+    return alive.get(place.node, False) and node is not None and node.epoch <= place.epoch
+
+
+def lanes(view: ClusterView, now: int, judged: Agreement) -> dict[NodeId, list[RoomCell]]:
+    """Return the rooms to display for each node, sorted by their position on the hash ring. The
+    nodes keep the order of the cluster view.
+    """
+    alive = room_host_liveness(view, now, judged)
+    rooms = view.rooms
+    cells_by_node: dict[NodeId, list[RoomCell]] = {name: [] for name in view.nodes}
+    arrivals = _recent_arrivals(view, now)
+    epochs = {name: view.nodes[name].epoch for name, counts in alive.items() if counts}
+    for name, room in rooms.by_name.items():
+        if len(room.places) == 1:
+            place = room.places[0]
+            node = place.node
+            steady = place.state == "serving" and name not in arrivals
+            if steady and epochs.get(node, place.epoch + 1) <= place.epoch:
+                cells_by_node[node].append(RoomCell(room.spot, name, "serving"))
+                continue
+            lane = cells_by_node.get(node)
+            if lane is not None:
+                mark = _instance_mark(view, place, alive, arrivals, room.name)
+                lane.append(RoomCell(room.spot, room.name, mark, place.to))
+        elif room.places:
+            _add_instance_cells(view, room, alive, cells_by_node, arrivals)
+    for move in arrivals.values():
+        lane = cells_by_node.get(move.source)
+        room = rooms.by_name.get(move.room)
+        if lane is None or room is None or any(p.node == move.source for p in room.places):
+            continue
+        lane.append(RoomCell(move.spot, move.room, "left", move.to))
+    for lane in cells_by_node.values():
+        lane.sort()
+    return cells_by_node
+
+
+def moving_now(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[RoomMove]]:
+    """Return the room moves that are in progress or have just finished.
+
+    The moves are grouped by (source node, destination node), and the oldest group comes first.
+    """
+    routes: dict[tuple[NodeId, NodeId], list[RoomMove]] = {}
+    for move in view.rooms.flights.values():
+        started = move.began <= now and not move.stayed
+        if started and (not move.ended or now - move.ended < LINGER_US):
+            routes.setdefault((move.source, move.to), []).append(move)
+    return routes
+
+
+def _recent_arrivals(view: ClusterView, now: int) -> dict[str, RoomMove]:
+    """Return the moves that completed within the last `LINGER_US`, by room name."""
+    return {
+        move.room: move
+        for move in view.rooms.flights.values()
+        if move.ended and not move.stayed and 0 <= now - move.ended < LINGER_US
+    }
+
+
+def _instance_mark(
+    view: ClusterView,
+    place: RoomPlace,
+    alive: dict[NodeId, bool],
+    arrivals: dict[str, RoomMove],
+    room: str,
+) -> RoomMark:
+    """Return the display state of a room instance, ignoring any other instances of the room."""
+    if not is_instance_running(view, place, alive):
+        return "failed" if place.state == "failed" else "orphan"
+    if place.state != "serving":
+        return place.state
+    landed = arrivals.get(room)
+    return "arrived" if landed is not None and landed.to == place.node else "serving"
+
+
+def _add_instance_cells(
+    view: ClusterView,
+    room: RoomView,
+    alive: dict[NodeId, bool],
+    cells_by_node: dict[NodeId, list[RoomCell]],
+    arrivals: dict[str, RoomMove],
+) -> None:
+    served = [
+        p.node for p in room.places if p.state == "serving" and is_instance_running(view, p, alive)
+    ]
+    for place in room.places:
+        lane = cells_by_node.get(place.node)
+        if lane is None:
+            continue
+        mark = _instance_mark(view, place, alive, arrivals, room.name)
+        if mark == "orphan" and served:
+            mark = "behind"
+        elif mark == "moving" and place.to in served:
+            mark = "left"
+        elif mark in ("serving", "arrived") and len(served) > 1:
+            mark = "twin"
+        lane.append(RoomCell(room.spot, room.name, mark, place.to))
+
+
+def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step: int) -> str:
+    """Return the name of the next or previous room for keyboard navigation.
+
+    After a node's last room, the selection continues with the adjacent node. If no room is
+    selected, it starts at `node`. Rooms that have moved away are skipped. Return an empty string if
+    there are no rooms.
+    """
+    order: list[str] = []
+    first = ""
+    for name, lane in lanes(view, now, agreement(view, now)).items():
+        selectable = [cell.room for cell in lane if cell.mark not in ("left", "behind")]
+        if name == node and selectable:
+            first = selectable[0 if step > 0 else -1]
+        order += [candidate for candidate in selectable if candidate not in order[-1:]]
+    if not order:
+        return ""
+    if room not in order:
+        return first or order[0 if step > 0 else -1]
+    return order[(order.index(room) + step) % len(order)]
+
+
+WAITS_US: Final = 1_500_000
+"""Microseconds that a room must be down before the verdict mentions it. A normal restart takes
+milliseconds.
+"""
+TOO_LONG_US: Final = 4_000_000
+"""Microseconds of downtime after which a room is reported as critical. This is the recovery bound
+after a kill in the demo profile.
+"""
+NEWS_US: Final = 10_000_000
+"""Microseconds for which the verdict mentions a completed recovery."""
+GIVEN_UP_US: Final = 60_000_000
+"""Microseconds after which the verdict stops tracking an unfinished recovery, and reports the rooms
+that are still down instead.
+"""
+NAMED_MAX: Final = 2
+_TONES: Final[tuple[Tone, ...]] = ("plain", "good", "warn", "bad")
+
+
+class RoomsCheck(Struct, frozen=True):
+    """The result of checking that every room runs exactly once."""
+
+    total: int
+    nodes: int
+    """Number of nodes that run at least one room."""
+    twice: tuple[RoomView, ...] = ()
+    """Rooms that run on more than one live node."""
+    failed: tuple[str, ...] = ()
+    waiting: tuple[str, ...] = ()
+    """Names of the rooms that no node serves."""
+    waited_us: int = 0
+    """Longest downtime among the `waiting` rooms, in microseconds."""
+
+    @property
+    def well(self) -> bool:
+        """Whether every room runs exactly once."""
+        return not (self.twice or self.failed or self.waiting)
+
+
+_CHECK_CACHE: Final = Memo[RoomsCheck](8)
+
+
+def check_rooms(view: ClusterView, now: int) -> RoomsCheck:
+    """Check that every room runs exactly once. The result is cached, because each frame needs it
+    several times.
+    """
+    return _CHECK_CACHE.get(view, now, lambda: _check_all_rooms(view, now, agreement(view, now)))
+
+
+def _check_all_rooms(view: ClusterView, now: int, judged: Agreement) -> RoomsCheck:
+    rooms = view.rooms
+    alive = room_host_liveness(view, now, judged)
+    down = {name for name, counts in alive.items() if rooms.held[name] and not counts}
+    down |= {n for n in alive if n not in down and _has_restarted(view, n)}
+    suspects = (
+        [r for r in rooms.by_name.values() if r.name in rooms.odd or _has_instance_on(r, down)]
+        if down
+        else [rooms.by_name[name] for name in rooms.odd]
+    )
+    twice: list[RoomView] = []
+    failed: list[str] = []
+    waiting: list[str] = []
+    longest = 0
+    for room in suspects:
+        state = _room_state(view, room, alive)
+        if state == "twice":
+            twice.append(room)
+        elif state == "failed":
+            failed.append(room.name)
+        elif state == "nowhere":
+            waiting.append(room.name)
+            longest = max(longest, now - _down_since(view, room, alive))
+    running = sum(1 for name, count in rooms.held.items() if count and alive.get(name))
+    return RoomsCheck(
+        len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
+    )
+
+
+def _has_restarted(view: ClusterView, name: NodeId) -> bool:
+    """Return whether a node has restarted after a failure. If so, the rooms that are listed for it
+    might belong to its previous process.
+    """
+    node = view.nodes.get(name)
+    recoveries = view.rooms.recoveries
+    return node is not None and any(r.node == name and r.epoch < node.epoch for r in recoveries)
+
+
+def _has_instance_on(room: RoomView, nodes: set[NodeId]) -> bool:
+    return any(place.node in nodes for place in room.places)
+
+
+def _room_state(
+    view: ClusterView, room: RoomView, alive: dict[NodeId, bool]
+) -> Literal["well", "twice", "failed", "nowhere"]:
+    serving = failed = 0
+    for place in room.places:
+        if place.state == "failed":
+            failed += 1
+        elif place.state == "serving" and is_instance_running(view, place, alive):
+            serving += 1
+    if serving > 1:
+        return "twice"
+    if serving:
+        return "well"
+    return "failed" if failed else "nowhere"
+
+
+def _down_since(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) -> int:
+    """Return the time at which a room stopped being served."""
+    since = room.since
+    for place in room.places:
+        since = max(
+            since, place.since if place.state != "serving" else _stopped_at(view, place, alive)
+        )
+        failure_times = [
+            r.began for r in view.rooms.recoveries
+            if r.node == place.node and r.epoch == place.epoch
+        ]  # fmt: skip
+        since = max(since, *failure_times, 0)
+    return since
+
+
+def _stopped_at(view: ClusterView, place: RoomPlace, alive: dict[NodeId, bool]) -> int:
+    """Return the time at which the node process that hosted a room instance stopped. Return 0 if
+    the process is still running or the time is unknown.
+    """
+    node = view.nodes.get(place.node)
+    if node is None or node.epoch != place.epoch or alive.get(place.node, False):
+        return 0
+    if node.process in ("gone", "paused") and node.process_since:
+        return node.process_since
+    return node.reported_at
+
+
+class Home(NamedTuple):
+    """The partition and the node to which the ring assigns a room."""
+
+    partition: int
+    partitions: int
+    node: NodeId
+    """The first available owner of the partition, or the first owner if none is available."""
+
+
+def home_of(view: ClusterView, room: str, now: int) -> Home | None:
+    """Return the node to which the current ring assigns a room, or None if there is no ring."""
+    ring = common_ring(view.nodes, now)
+    if ring is None:
+        return None
+    partition = partition_of(room_key(room), ring.partitions)
+    judged = agreement(view, now)
+    owners = [ring.members[index] for index in ring.owners[partition]]
+    available = [n for n in owners if n in view.nodes and serves(view.nodes[n], judged)]
+    return Home(partition, ring.partitions, (available or owners)[0])
+
+
+# --- verdict statements --------------------------------------------------------------------------
+
+
+def with_rooms(
+    view: ClusterView, now: int, tone: Tone, clauses: list[Finding]
+) -> tuple[Tone, list[Finding]]:
+    """Add the messages about rooms to the cluster's status line, and return the new severity and
+    findings.
+
+    Room problems follow the main message. If the rooms are healthy but the cluster is not, the
+    message about rooms comes last.
+    """
+    statements = room_clauses(view, now)
+    if not statements:
+        healthy = _describe_healthy_rooms(view, now)
+        return tone, [*clauses[:1], *healthy, *clauses[1:]] if tone == "good" else clauses + healthy
+    rooms = [clause for _, clause in statements]
+    worst: Tone = max([tone, *(clause_tone for clause_tone, _ in statements)], key=_TONES.index)
+    return worst, [*clauses[:1], *rooms, *clauses[1:]]
+
+
+def room_clauses(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
+    """Return messages about room problems and recoveries, each with its severity, most severe
+    first.
+    """
+    if not view.rooms.by_name:
+        return []
+    check = check_rooms(view, now)
+    statements: list[tuple[Tone, Finding]] = []
+    if check.failed:
+        statements.append(("bad", _describe_quarantined(check)))
+    if check.twice:
+        statements.append(_describe_duplicates(view, now, check))
+    recovery = None if sides(view, now) else _latest_recovery(view, now)
+    if recovery is not None and not recovery.ended:
+        statements.append(("warn", _describe_recovery_progress(recovery)))
+    elif check.waiting and check.waited_us >= WAITS_US:
+        statements.append(_describe_down_rooms(check))
+    if statements:
+        return statements
+    return [("good", _describe_finished_recovery(recovery))] if recovery is not None else []
+
+
+def _describe_healthy_rooms(view: ClusterView, now: int) -> list[Finding]:
+    """Return a status message saying that all rooms are running. The list is empty if there are no
+    rooms, or if any room has a problem.
+    """
+    check = check_rooms(view, now)
+    if not check.total or not check.well:
+        return []
+    count_text = counted(check.total, "room")
+    return [statement("rooms-well", f"{count_text} {'is' if check.total == 1 else 'are'} running")]
+
+
+def _latest_recovery(view: ClusterView, now: int) -> RoomsRecovery | None:
+    """Return the latest recovery of a dead node's rooms, if it is in progress or has just finished."""
+    for recovery in reversed(view.rooms.recoveries):
+        if recovery.ended:
+            complete = len(recovery.times) >= recovery.rooms
+            if complete and 0 <= now - recovery.ended < NEWS_US:
+                return recovery
+        elif now - recovery.began < GIVEN_UP_US and is_recovering(view, now, recovery):
+            return recovery
+    return None
+
+
+def is_recovering(view: ClusterView, now: int, recovery: RoomsRecovery) -> bool:
+    """Return whether any room from the dead process is still not running on any node.
+
+    The count of recovered rooms can't answer this, because a room that also ran on the other side
+    of a network partition never restarts.
+    """
+    return not recovery.ended and any(
+        (place.node, place.epoch) == (recovery.node, recovery.epoch)
+        for name in check_rooms(view, now).waiting
+        for place in view.rooms.by_name[name].places
+    )
+
+
+def _describe_quarantined(check: RoomsCheck) -> Finding:
+    names = ", ".join(check.failed[:NAMED_MAX])
+    if len(check.failed) > NAMED_MAX:
+        names = f"{len(check.failed):,} rooms"
+    verb = "is" if len(check.failed) == 1 else "are"
+    return statement(
+        "rooms-given-up",
+        f"{names} {verb} quarantined",
+        f"{counted(len(check.failed), 'room')} {verb} quarantined",
+    )
+
+
+def _describe_duplicates(view: ClusterView, now: int, check: RoomsCheck) -> tuple[Tone, Finding]:
+    count_text = counted(len(check.twice), "room")
+    if sides(view, now):
+        verb = "runs" if len(check.twice) == 1 else "run"
+        text = f"{count_text} {verb} on both sides"
+        return "warn", statement("rooms-run-twice", text, subcode="split")
+    if len(check.twice) > 1:
+        return "bad", statement("rooms-run-twice", f"{count_text} run twice", subcode="several")
+    name = "".join(room.name for room in check.twice)
+    hosts = [place.node for room in check.twice for place in room.places]
+    where = joined(hosts)
+    return "bad", statement(
+        "rooms-run-twice",
+        f"{name} runs twice, on {where}",
+        f"{name} runs twice",
+        subcode="one",
+        nodes=hosts,
+    )
+
+
+def _describe_recovery_progress(recovery: RoomsRecovery) -> Finding:
+    name, served = recovery.node, len(recovery.times)
+    rooms = counted(recovery.rooms, "room")
+    if not served:
+        verb = "is" if recovery.rooms == 1 else "are"
+        return statement(
+            "rooms-recovering",
+            f"{name}'s {rooms} {verb} not running",
+            subcode="none-running",
+            nodes=[name],
+        )
+    text = f"{served:,} of {name}'s {rooms} have restarted"
+    return statement("rooms-recovering", text, subcode="some-running", nodes=[name])
+
+
+def _describe_finished_recovery(recovery: RoomsRecovery) -> Finding:
+    rooms = counted(recovery.rooms, "room")
+    prefix = f"{recovery.node}'s {rooms} restarted after"
+    return statement(
+        "rooms-recovered",
+        f"{prefix} {recovery_times(recovery)}",
+        f"{prefix} {duration(recovery.worst_us)}",
+        nodes=[recovery.node],
+    )
+
+
+def _describe_down_rooms(check: RoomsCheck) -> tuple[Tone, Finding]:
+    count_text = counted(len(check.waiting), "room")
+    verb = "has" if len(check.waiting) == 1 else "have"
+    tone: Tone = "bad" if check.waited_us >= TOO_LONG_US else "warn"
+    age = duration(check.waited_us)
+    return tone, statement("rooms-waiting", f"{count_text} {verb} been down for {age}")

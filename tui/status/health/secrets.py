@@ -1,0 +1,117 @@
+"""Detects nodes whose shared secret differs from that of the other nodes.
+
+Such nodes are running and reachable, but can't decrypt any packet from their peers. Each node
+reports the addresses whose packets it rejected for this reason. A report counts only while the two
+nodes are on different sides of a split, because nodes that communicate again must have the same
+secret.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tui.status.state.agreement import Agreement
+from tui.status.text.statements import statement
+from tui.view.format import StatusLine, joined
+from tui.view.model import ClusterView
+
+LASTS_US: Final = 15_000_000
+"""Microseconds after which a rejected packet is ignored. Nodes retry dead peers every few seconds,
+so a persistent mismatch is reported again within this time.
+"""
+
+
+class SecretMismatch(Struct, frozen=True):
+    """A group of nodes whose secret differs from that of the rest of the cluster."""
+
+    nodes: tuple[NodeId, ...]
+    """The nodes on the smaller sides of the split, or on all affected sides if none is the largest.
+    """
+    model: NodeId | None
+    """A node that has the correct secret, or None if the correct secret can't be determined."""
+    refuses: bool
+    """Whether the affected nodes are too few for a quorum, and therefore reject client requests."""
+
+    @property
+    def what(self) -> str:
+        """A description of the mismatch, without a final period."""
+        subject, is_single = joined(self.nodes), len(self.nodes) == 1
+        if self.model is None:
+            return f"{subject} have different secrets"
+        return f"{subject} {'has' if is_single else 'have'} a different secret from the other nodes"
+
+    @property
+    def step(self) -> str:
+        if self.model is None:
+            return "give all of them the same secret file"
+        return f"give {'it' if len(self.nodes) == 1 else 'them'} {self.model}'s secret file"
+
+    @property
+    def alarm(self) -> Finding:
+        """The alarm that reports a cluster split caused by different secrets."""
+        clients = "its clients" if len(self.nodes) == 1 else "their clients"
+        verb = "rejects" if len(self.nodes) == 1 else "reject"
+        effect = f" and {verb} {clients}" if self.refuses else ""
+        return Finding(
+            "split",
+            self.what,
+            nodes=self.nodes,
+            next_step=self.step,
+            subcode="secrets-differ",
+            summary=f"{self.what}{effect}: {self.step}",
+            short=f"{self.what}: {self.step}",
+        )
+
+    @property
+    def clause(self) -> StatusLine:
+        """The alarm as a sentence."""
+        return StatusLine(f"{self.alarm.summary}.", "bad", self.alarm.short)
+
+
+def lone_node_secret_mismatch(view: ClusterView, now: int) -> Finding | None:
+    """Return a warning if a node seems to be alone because of a wrong cluster secret. This is the
+    case if it has no peers and has recently rejected packets that use a different secret.
+    """
+    if len(view.nodes) != 1:
+        return None
+    (node,) = view.nodes.values()
+    recent = [address for address, last in node.other_secrets.items() if last > now - LASTS_US]
+    if not recent:
+        return None
+    text = f"{node.name} and {recent[-1].rpartition(':')[0]} have different secrets"
+    return statement("secrets-differ", text, nodes=[node.name])
+
+
+def find_secret_mismatch(view: ClusterView, judged: Agreement, now: int) -> SecretMismatch | None:
+    """Find the nodes that are cut off from the cluster because they use a different secret. Return
+    None if there are no such nodes.
+    """
+    if not judged.parted:
+        return None
+    side_of = {name: side for side in judged.parted for name in side}
+    node_by_address: dict[str, NodeId] = {view.nodes[name].gossip: name for name in side_of}
+    refused = {
+        side
+        for name, own in side_of.items()
+        for address, last in view.nodes[name].other_secrets.items()
+        if last > now - LASTS_US and (peer := node_by_address.get(address)) is not None and peer not in own
+        for side in (own, side_of[peer])
+    }  # fmt: skip
+    if not refused:
+        return None
+    largest, second = judged.parted[:2]
+    has_majority = len(largest) > len(second)
+    affected_sides = [
+        side for side in judged.parted if side in refused and not (has_majority and side is largest)
+    ]
+    nodes = [view.nodes[name] for name in side_of]
+    quorum = max(max(node.read_quorum, node.write_quorum) for node in nodes)
+    return SecretMismatch(
+        tuple(name for name in view.nodes if any(name in side for side in affected_sides)),
+        largest[0] if has_majority else None,
+        all(len(side) < quorum for side in affected_sides),
+    )

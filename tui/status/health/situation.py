@@ -1,0 +1,677 @@
+"""Describes the main situation of a cluster as statements, in the order in which the verdict reads.
+
+The effect on clients comes first. Only reported facts are stated: "no write lost" requires an audit,
+and "killed" requires a report from the fault injector. Without that report, a node is only silent.
+Each short form is a complete sentence, because the dashboard shows it.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import Incident
+from cluster.findings import Finding
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import RingTable
+from tui.status.health.checks import nodes_with_different_table, nodes_with_failing_api, rings
+from tui.status.health.masters import (
+    architecture_of,
+    master_agreement_statement,
+    master_clauses,
+    replica_layout_statement,
+)
+from tui.status.health.secrets import lone_node_secret_mismatch
+from tui.status.health.silent_nodes import lone_node_clause, silent_clause
+from tui.status.state.agreement import Agreement, is_live, sides, watched
+from tui.status.state.coverage import Shortfall, common_ring, serves, shortfall, without_replica
+from tui.status.text.event_log import belief_text, fault_text
+from tui.status.text.external_systems import engine_info, nodes_not_replicating, recent_starts_text
+from tui.status.text.incident_text import (
+    cannot_reach,
+    filling_clause,
+    found_silent,
+    incident_clauses,
+    incident_state_label,
+    is_gone_again,
+    rates_clause,
+    refuses_connections,
+    split_clauses,
+)
+from tui.status.text.statements import (
+    capitalized,
+    hints_waiting,
+    present,
+    restate,
+    statement,
+    with_verb,
+)
+from tui.view.format import (
+    Tone,
+    counted,
+    duration,
+    joined,
+    listed,
+    share_of_keys,
+)
+from tui.view.model import LAB, ClusterView, NodeView
+
+FRESH_US: Final = 20_000_000
+"""Microseconds for which the verdict mentions a node that joined or left."""
+RECOVERED_US: Final = 10_000_000
+"""Microseconds for which the verdict mentions a finished incident, unless something newer happens.
+"""
+COMING_US: Final = 5_000_000
+"""Microseconds within which a node that started with the rest of the cluster is expected to join.
+"""
+JOINING_US: Final = 3_000_000
+"""Maximum difference in start time, in microseconds, between nodes that count as founding members.
+"""
+LINKS_MISSING: Final = "links-missing"
+_NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
+
+
+class VerdictContext(NamedTuple):
+    """The inputs for building the cluster's health summary: the cluster view, and values that are
+    precomputed from it.
+    """
+
+    view: ClusterView
+    now: int
+    judged: Agreement
+    counts: tuple[int, ...]
+    """The number of partitions for each number of serving owners."""
+    gone: tuple[NodeId, ...]
+    """Nodes that their peers have marked as dead or removed, or whose process has exited."""
+    alarms: list[Finding]
+
+    def alarm(self, subcode: str) -> Finding | None:
+        """Return the alarm with this subcode, if one of the common health checks raised it."""
+        own = (finding for finding in self.alarms if finding not in self.view.troubles)
+        return next((finding for finding in own if finding.subcode == subcode), None)
+
+
+def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
+    """Return the severity of the cluster's situation and the main messages that describe it."""
+    view, now = case.view, case.now
+    if no_reports := case.alarm("no-reports"):
+        return _describe_no_reports(case, no_reports)
+    if unconnected := case.alarm("no-peers"):
+        return "warn", [unconnected]
+    if secret := case.alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
+        return "bad" if len(view.nodes) > 1 else "warn", [secret]
+    unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
+    if not unlinked and (forming := describe_startup(case)):
+        late = describe_absent(case)
+        return ("warn", present(late, describe_replicas(case))) if late else ("plain", [forming])
+    master_result = master_clauses(view, now, case.judged)
+    if master_result is not None:
+        tone, clauses = master_result
+        return tone, present(*clauses, describe_replicas(case), rates_clause(view, now))
+    split = sides(view, now) or _one_sided_split(case.judged)
+    if split:
+        return "bad", split_clauses(view, now, split)
+    open_incidents = [i for i in view.incidents if not i.ended]
+    # The adapter reports members that never responded. No node has declared them dead.
+    absent = {
+        name
+        for trouble in view.troubles
+        if trouble.code == "member-away"
+        for name in trouble.nodes
+        if name in view.nodes and not view.nodes[name].reported_at
+    }
+    if (unlinked or absent) and all(
+        i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))
+        for i in open_incidents
+    ):
+        text = f"{counted(len(case.judged.observers), 'node is', 'nodes are')} reachable"
+        return "warn", [statement("nodes-answering", text)]
+    if len(open_incidents) > 1:
+        return _describe_several_incidents(case, open_incidents)
+    if open_incidents:
+        tone, clauses = incident_clauses(view, now, case.judged, open_incidents[0], case.gone)
+        if _has_keys_at_risk(case):
+            tone = "bad"
+        return tone, _add_replica_statement(case, clauses)
+    return _describe_steady_state(case)
+
+
+def _one_sided_split(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
+    """Return the groups of nodes in an asymmetric network split, or an empty tuple if there is
+    none.
+
+    In such a split, a running node is marked as dead by its peers, but still considers them alive.
+    """
+    alone = [side[0] for side in judged.parted if len(side) == 1]
+    dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
+    return judged.parted if dead else ()
+
+
+# --- no open incident ----------------------------------------------------------------------------
+
+
+def _describe_no_reports(case: VerdictContext, alarm: Finding) -> tuple[Tone, list[Finding]]:
+    """Describe a cluster in which no node reports, because it is either starting or down."""
+    nodes = case.view.nodes.values()
+    if not nodes:
+        text = "No node has reported yet"
+        return "plain", [restate(alarm, text, text)]
+    newest = max((n.reported_at for n in nodes), default=0)
+    starting = sum(1 for n in nodes if n.process == "starting" or n.process == "running")
+    if not newest:
+        count = f"{len(nodes)} nodes are" if len(nodes) != 1 else "1 node is"
+        state = "starting" if starting else "known, but no report has arrived"
+        return "plain", [restate(alarm, f"{count} {state}", f"{count} {state}")]
+    age = duration(case.now - newest)
+    return "bad", [
+        restate(
+            alarm,
+            f"No node is reporting; the last report is {age} old",
+            f"No node has reported for {age}",
+        )
+    ]
+
+
+def describe_startup(case: VerdictContext) -> Finding | None:
+    """Return the progress of a cluster that is forming, or None if it has formed.
+
+    In an external system only reachable nodes count, because an unreachable one might not be new.
+    """
+    known = case.view.nodes.values()
+    left = {s for n in known for s, b in n.beliefs.items() if b.state is MemberState.LEFT}
+    nodes = [
+        n for n in known
+        if not n.departed and n.process != "gone" and n.name not in left
+        and watched(case.view, n.name)
+        and (is_live(n, case.now) or engine_info(case.view) is None)
+    ]  # fmt: skip
+    if any(m.kind in ("suspect", "dead", "fault") for m in case.view.marks):
+        return None
+    first = min((n.started_at for n in nodes if n.started_at), default=case.now)
+    if nodes_with_failing_api(case.view, case.judged):
+        return None
+    met = [
+        n for n in nodes
+        if is_live(n, case.now) and (len(nodes) == 1 or any(
+            b.state is MemberState.ALIVE for b in n.beliefs.values()))
+    ]  # fmt: skip
+    rings_agree = len(rings(case.view, case.judged)) <= 1 or nodes_with_different_table(
+        case.view, case.judged
+    )
+    complete = len(met) == len(nodes) and case.judged.all and rings_agree
+    if complete or case.now - first > FRESH_US:
+        return None
+    return _describe_join_progress(case, nodes, met)
+
+
+def _describe_join_progress(
+    case: VerdictContext, nodes: list[NodeView], met: list[NodeView]
+) -> Finding | None:
+    """Describe the progress of a cluster's startup. `met` lists the nodes that have discovered a
+    peer.
+    """
+    if not met:
+        text = f"{len(nodes)} nodes are up and discovering each other"
+        text = text if len(nodes) > 1 else "1 node is up"
+        return statement("nodes-starting", text, subcode="searching")
+    if len(met) < len(nodes):
+        missing = [n.name for n in nodes if n not in met]
+        return statement(
+            "nodes-starting",
+            f"{len(met)} of {len(nodes)} nodes have joined; the cluster is waiting for {joined(missing)}",
+            f"{len(met)} of {len(nodes)} nodes have joined",
+            subcode="joining",
+            nodes=missing,
+        )
+    has_unknown_peers = any(
+        other.name != n.name and other.name not in n.beliefs for n in met for other in nodes
+    )
+    if not case.judged.all and not has_unknown_peers:
+        return None
+    if has_unknown_peers:
+        return statement(
+            "nodes-starting",
+            f"{len(nodes)} nodes have joined; every member is known to {case.judged.agreeing} of them",
+            f"{len(nodes)} nodes have joined",
+            subcode="meeting",
+        )
+    if len(nodes) == 1:
+        return statement(
+            "nodes-starting",
+            "1 node is creating its ring",
+            subcode="settling",
+        )
+    return statement(
+        "nodes-starting",
+        f"{len(nodes)} nodes have joined and are converging on one ring",
+        f"{len(nodes)} nodes are converging on one ring",
+        subcode="settling",
+    )
+
+
+def describe_absent(case: VerdictContext) -> Finding | None:
+    """Return a message about nodes that didn't come back when the cluster was restarted. It appears
+    only after the other nodes have joined.
+    """
+    known = case.view.nodes.values()
+    first = min((n.started_at for n in known if n.started_at), default=case.now)
+    missing = [
+        n.name for n in known
+        if not is_live(n, case.now) and n.process not in ("starting", "running")
+        and case.judged.state(n.name) in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
+    ]  # fmt: skip
+    if not missing or case.now - first < COMING_US:
+        return None
+    count = len(case.judged.observers)
+    text = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not rejoined"
+    return statement(
+        "nodes-not-back",
+        f"{text}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up",
+        text,
+        nodes=missing,
+    )
+
+
+def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
+    """Describe a cluster that has no ongoing failure. The messages can cover membership agreement,
+    partition transfers, nodes that don't report, or the latest recovery.
+    """
+    view, judged, now = case.view, case.judged, case.now
+    last = view.incidents[-1] if view.incidents else None
+    filling = [node for node in view.nodes.values() if node.filling and is_live(node, now)]
+    silent = [
+        n.name for n in view.nodes.values()
+        if not is_live(n, now) and judged.state(n.name) is MemberState.ALIVE
+        and watched(view, n.name)
+    ]  # fmt: skip
+    owners, rates = describe_replicas(case), rates_clause(case.view, case.now)
+    filling = [node for node in filling if node.name not in nodes_not_replicating(view)]
+    if not judged.all:
+        return "warn", present(*_describe_disagreement(case), owners, rates)
+    if failing := case.alarm("http-fails"):
+        return "bad", present(_with_available_nodes(case, failing), owners, rates)
+    agree = _describe_agreement(case)
+    cut = _describe_link_fault(case)
+    if cut:
+        return "warn", present(cut, agree, owners, rates)
+    if filling and not any(refuses_connections(view, name) for name in silent):
+        clause = filling_clause(filling)
+        all_serving = all(serves(view.nodes[name], judged) for name in _ring_members(case))
+        return "warn", present(agree, clause, rates) if all_serving else present(
+            agree, clause, owners, rates
+        )
+    if silent:
+        tone, clause = silent_clause(view, now, judged, silent)
+        return tone, present(clause, owners, rates)
+    if stopped := _undetected_outside_sample(case):
+        text = f"{with_verb(stopped, 'has', 'have')} stopped"
+        long = f"{text}, and no sampled node has noticed yet"
+        clause = statement("node-silent", long, text, subcode="unsampled", nodes=stopped)
+        return "warn", present(clause, owners, rates)
+    if last is not None and _is_latest_event(case, last):
+        _, clauses = incident_clauses(view, now, judged, _main_incident(view, last), case.gone)
+        return "good", present(*clauses, owners, rates)
+    lacking = lacking_replicas(case)
+    missing = lacking.wanted - lacking.have if lacking is not None else 0
+    tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
+    return tone, present(agree, owners, _no_spare(case), rates)
+
+
+def _undetected_outside_sample(case: VerdictContext) -> list[NodeId]:
+    """Return the stopped nodes that have no incident yet, because they never reported."""
+    return [
+        name for name, node in case.view.nodes.items()
+        if node.process in ("gone", "paused") and not watched(case.view, name)
+        and case.judged.state(name) is MemberState.ALIVE
+    ]  # fmt: skip
+
+
+def _no_spare(case: VerdictContext) -> Finding | None:
+    """Return a notice if the cluster can't tolerate any failure, because the quorum needs every
+    node. This is expected in a two-node cluster.
+    """
+    nodes = [case.view.nodes[name] for name in case.judged.observers]
+    needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
+    if len(nodes) != needed or needed < 2 or architecture_of(case.view) != "masterless":
+        return None
+    return statement("no-failure-margin", "Any failure would break the quorum")
+
+
+def _is_latest_event(case: VerdictContext, last: Incident) -> bool:
+    """Return whether an incident ended recently and no membership change has happened since."""
+    if not last.ended or not 0 <= case.now - last.ended < RECOVERED_US:
+        return False
+    live = [case.view.nodes[name] for name in case.judged.observers]
+    return all(b.since <= last.ended for n in live for b in n.beliefs.values())
+
+
+def _main_incident(view: ClusterView, last: Incident) -> Incident:
+    """Choose which of several overlapping incidents to report. The choice is the last injected
+    fault or, if there is none, the incident with the most hints.
+
+    Incidents overlap because an isolated node marks its peers as dead, which opens incidents that
+    end together with that node's own incident.
+    """
+    at_once = [
+        i for i in view.incidents if i.returned and i.began <= last.ended and i.ended >= last.began
+    ]
+    return max(
+        [last, *at_once],
+        key=lambda i: (
+            i.began if i.fault else 0,
+            i.stage("returned").count + i.stage("hints").count,
+        ),
+    )
+
+
+def _with_available_nodes(case: VerdictContext, alarm: Finding) -> Finding:
+    """Add advice to the alarm about failing HTTP APIs. The advice names the nodes that clients can
+    use instead.
+    """
+    rest = [name for name in case.judged.observers if name not in alarm.nodes]
+    if not rest:
+        return alarm
+    others = f"{with_verb(rest, 'is', 'are')} available"
+    return restate(alarm, f"{alarm.summary}; {others}", alarm.short)
+
+
+def _recently_started(case: VerdictContext) -> list[NodeId]:
+    """Return the nodes that recently joined a running cluster, or that restarted before their
+    absence was detected.
+    """
+    live = [case.view.nodes[name] for name in case.judged.observers]
+    first = min((n.started_at for n in live if n.started_at), default=0)
+    failed = {incident.subject for incident in case.view.incidents}
+    return [
+        n.name for n in live
+        if n.name not in failed
+        and n.started_at > max(case.now - FRESH_US, first + JOINING_US)
+    ]  # fmt: skip
+
+
+def _describe_agreement(case: VerdictContext) -> Finding:
+    live = len(case.judged.observers)
+    away = [
+        (n.name, case.judged.state(n.name)) for n in case.view.nodes.values()
+        if not is_live(n, case.now)
+    ]  # fmt: skip
+    removed = [name for name, state in away if state is MemberState.REMOVED]
+    left = [
+        name for name, state in away if state is MemberState.LEFT and _changed_recently(case, name)
+    ]
+    if live == 1 and len(case.view.nodes) == 1:
+        return lone_node_clause(case.view, case.judged.observers[0])
+    nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
+    sample = case.view.sample
+    if sample is not None:
+        nodes = f"{sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
+        nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes are running"
+
+    def after(change: str, subcode: str, names: list[NodeId]) -> Finding:
+        return statement("nodes-agree", change, detail=f"and {nodes}", subcode=subcode, nodes=names)
+
+    if left:
+        return after(f"{with_verb(left, 'has', 'have')} left", "node-left", left)
+    new = _recently_started(case)
+    external = engine_info(case.view) is not None
+    if new and not removed:
+        started = f"{with_verb(new, 'has', 'have')} just started"
+        return after(
+            recent_starts_text(case.view, new, case.now) if external else started,
+            "node-started",
+            new,
+        )
+    if removed:
+        return after(
+            f"{with_verb(removed, 'was', 'were')} removed from the ring", "node-removed", removed
+        )
+    if architecture_of(case.view) != "masterless":
+        return master_agreement_statement(case.view, case.now, case.judged) or statement(
+            "nodes-agree", nodes
+        )
+    complete = not external and sample is None and live > 1 and not case.gone
+    return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
+
+
+def _changed_recently(case: VerdictContext, name: NodeId) -> bool:
+    """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
+    beliefs = [n.beliefs[name] for n in case.view.nodes.values() if name in n.beliefs]
+    return case.now - max((b.since for b in beliefs), default=0) < FRESH_US
+
+
+def _ring_members(case: VerdictContext) -> list[NodeId]:
+    """Return the members of the ring that are present in the cluster view."""
+    ring = common_ring(case.view.nodes, case.now)
+    return [name for name in ring.members if name in case.view.nodes] if ring else []
+
+
+def _describe_link_fault(case: VerdictContext) -> Finding | None:
+    """Describe an injected network fault that has not yet caused any node to be suspected."""
+    faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
+    if not faults:
+        return None
+    fault = min(faults, key=lambda f: (f.id.node != LAB, f.at))
+    age = duration(case.now - fault.at)
+    if fault.kind == "partition":
+        side = [name for name in case.view.nodes if name not in fault.peers]
+        text = f"{listed(side)} cannot reach {listed(fault.peers)}"
+    elif {f.subject for f in faults if f.kind == "loss"} >= case.view.nodes.keys():
+        text = "Packets are being lost between all nodes"
+    else:
+        text = fault_text(fault.kind, fault.subject, fault.peers)
+    return statement(
+        "links-cut",
+        f"{text} ({age}); no node is suspected yet",
+        text,
+        subcode=fault.kind,
+    )
+
+
+def _describe_disagreement(case: VerdictContext) -> list[Finding]:
+    """Describe membership views that differ only because an update is still spreading."""
+    judged = case.judged
+    subject = max(
+        (s for s in judged.subjects.values() if s.since),
+        key=lambda s: (len(s.late), s.since),
+        default=None,
+    )
+    live = len(judged.observers)
+    agreeing = statement("views-agreeing", f"{judged.agreeing} of {live} membership views agree")
+    if subject is None or subject.newest is None:
+        return [agreeing]
+    age = duration(case.now - subject.since)
+    change = belief_text(subject.name, subject.newest.state)
+    late = f"{with_verb(subject.late, 'has', 'have')} not learned that {change}"
+    nodes = [*subject.late, subject.name]
+    return [agreeing, statement("news-spreading", f"{late} ({age})", late, nodes=nodes)]
+
+
+# --- effect on the data --------------------------------------------------------------------------
+
+
+def lacking_replicas(case: VerdictContext) -> Shortfall | None:
+    return shortfall(case.view.nodes, case.judged, case.now)
+
+
+def _min_available_replicas(case: VerdictContext) -> int:
+    """Return the lowest number of available replicas of any partition."""
+    lacking = lacking_replicas(case)
+    return lacking.have if lacking is not None else len(case.counts) - 1
+
+
+def _has_keys_at_risk(case: VerdictContext) -> bool:
+    """Return whether some replicated keys have at most one available replica."""
+    lacking = lacking_replicas(case)
+    return lacking is not None and lacking.have <= 1 < lacking.wanted
+
+
+def _add_replica_statement(case: VerdictContext, statements: list[Finding]) -> list[Finding]:
+    """Insert the message about available replicas into the list of status messages.
+
+    The message comes first if keys are at risk. Otherwise it precedes the message about pending
+    hints.
+    """
+    if _has_keys_at_risk(case):
+        return present(describe_replicas(case), *statements)
+    hints = [finding for finding in statements if finding.code == "hints-waiting"]
+    return present(
+        *(finding for finding in statements if finding not in hints),
+        describe_replicas(case),
+        *hints,
+    )
+
+
+def describe_replicas(case: VerdictContext) -> Finding | None:
+    """Return how many replicas of the keys are available."""
+    if architecture_of(case.view) != "masterless":
+        return replica_layout_statement(case.view, case.now, case.judged)
+    ring = common_ring(case.view.nodes, case.now)
+    if not case.counts or ring is None:
+        return None
+    lacking = lacking_replicas(case)
+    if lacking is None:
+        return _all_replicas(ring)
+    count, least, wanted = lacking
+    share = share_of_keys(ring, count)
+    is_single = count == 1 and not ring.slots
+    if least == 0:
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} no reachable {_holder(ring)}"
+        return statement("replicas-reduced", text, subcode="none-left")
+    one_missing = least == wanted - 1
+    if one_missing and count == ring.partitions:
+        text = f"Every key still has {least} of {wanted} {_holder(ring)}s"
+    else:
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {_holder(ring)}s"
+        text += "" if one_missing else " left"
+    short = f"Writes still succeed with {least} of {wanted} replicas"
+    return statement(
+        "replicas-reduced",
+        text,
+        short if _writes_succeed(case, least) else "",
+        subcode="one-missing" if one_missing else "several-missing",
+    )
+
+
+def _holder(ring: RingTable) -> str:
+    """Return the word for a node that stores a partition: "replica", or "node" in systems where
+    "replica" would exclude the master.
+    """
+    return "node" if ring.led else "replica"
+
+
+def _all_replicas(ring: RingTable) -> Finding:
+    """Return the status message for a ring whose replicas are all available."""
+    sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
+    if sizes == [1]:
+        return statement(
+            "replicas-available", "Every key is stored on a single node", subcode="one-owner"
+        )
+    if alone := without_replica(ring):
+        short = f"{with_verb(alone, 'has', 'have')} no replica"
+        text = f"Every key has a master; {short}"
+        return statement("replicas-available", text, short, subcode="no-replica", nodes=alone)
+    most = sizes[-1]
+    if ring.led:
+        count = f"{sizes[0]} to {most}" if len(sizes) > 1 else f"{most} of {most}"
+        return statement("replicas-available", f"Every key is stored on {count} nodes")
+    short = f"Every key has {_NUMBER_WORDS.get(most, most)} replicas"
+    return statement("replicas-available", f"Every key has {most} of {most} replicas", short)
+
+
+def _writes_succeed(case: VerdictContext, replicas: int) -> bool:
+    """Return whether writes are known to work with this number of replicas. The replicas must form
+    a quorum, and the workload's latest writes must all have succeeded.
+    """
+    view, load = case.view, case.view.load
+    quorum = max((node.write_quorum for node in view.nodes.values()), default=0)
+    measured = load is not None and load.successes > 0 and not view.load_failed
+    return measured and 0 < quorum <= replicas and not case.judged.parted
+
+
+# --- several incidents at once -------------------------------------------------------------------
+
+
+def _describe_several_incidents(
+    case: VerdictContext, incidents: list[Incident]
+) -> tuple[Tone, list[Finding]]:
+    now = case.now
+    down_again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
+    # Only outdated gossip marks these nodes as dead.
+    still_running = {
+        i.subject for i in incidents
+        if (accusers := case.judged.doubts.get(i.subject)) is not None
+        and (not accusers or (i.stage("dead").began and not case.judged.parted))
+    }  # fmt: skip
+    away = [
+        i for i in incidents
+        if i.subject in down_again or (not i.stage("back").ended and i.subject not in still_running)
+    ]  # fmt: skip
+    by_state: dict[str, list[NodeId]] = {}
+    for incident in incidents:
+        state = "down again" if incident.subject in down_again else incident_state_label(incident)
+        by_state.setdefault(state, []).append(incident.subject)
+    short = "; ".join(
+        f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
+    )
+    unseen = [i.subject for i in away if found_silent(case.view, i)]
+    returned = _describe_rejoins(now, [i for i in incidents if i not in away])
+    text = f"{_describe_downtimes(now, away, down_again, unseen)}{returned and f'; {returned}'}"
+    core, subcode = (f"{len(away)} nodes are down" if len(away) > 1 else text), "away"
+    if not away:
+        core = text = returned
+        subcode = "all-back"
+    elif {i.fault for i in away} == {"partition"}:
+        names = [i.subject for i in away]
+        short, subcode = f"{joined(names)} cannot reach the other nodes", "cut-off"
+        core = text = f"{short} ({duration(now - min(i.began for i in away))})"
+    elif case.judged.parted and all(i.subject in case.judged.observers for i in away):
+        short, subcode = cannot_reach(case.judged.parted), "split"
+        core = text = f"{short} ({duration(now - min(i.began for i in away))})"
+    tone: Tone = "bad" if _min_available_replicas(case) <= 1 or len(away) > 1 else "warn"
+    subjects = [i.subject for i in incidents]
+    first = statement("several-failed", core, short, subcode=subcode, nodes=subjects)
+    clauses = present(replace(first, summary=text), _describe_waiting_hints(case))
+    return tone, _add_replica_statement(case, clauses)
+
+
+def _describe_downtimes(
+    now: int, away: list[Incident], again: list[NodeId], unseen: list[NodeId]
+) -> str:
+    """Describe how long each node has been down. The `unseen` nodes were down at the first poll."""
+    if len(away) == 1:
+        (incident,) = away
+        if incident.subject in again:
+            return f"{incident.subject} is down again"
+        if unseen:
+            return f"{incident.subject} is down"
+        return f"{incident.subject} has been down for {duration(now - incident.began)}"
+    ages = [
+        f"{i.subject} again"
+        if i.subject in again
+        else i.subject
+        if i.subject in unseen
+        else f"{i.subject} for {duration(now - i.began)}"
+        for i in away
+    ]
+    return f"{len(away)} nodes are down: {', '.join(ages)}" if away else ""
+
+
+def _describe_rejoins(now: int, back: list[Incident]) -> str:
+    """Describe when each node rejoined."""
+    ended = {i.subject: i.stage("back").ended for i in back}
+    ages = [
+        f"{name} is rejoining"
+        if not at
+        else f"{name} has just rejoined"
+        if now - at < 1_000
+        else f"{name} rejoined {duration(now - at)} ago"
+        for name, at in ended.items()
+    ]
+    return "; ".join(ages)
+
+
+def _describe_waiting_hints(case: VerdictContext) -> Finding | None:
+    nodes = case.view.nodes
+    total = sum(d.count for name in case.judged.observers for d in nodes[name].hints)
+    return hints_waiting(total)

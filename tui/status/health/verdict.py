@@ -1,0 +1,323 @@
+"""Lays out the verdict, the first sentence of every screen, from the findings about a cluster.
+
+`text` fits 118 columns and `short` fits 78. A finding that doesn't fit goes into `rest`, which is
+printed only when there is no width limit. `brief_verdict` is the dashboard's shorter form. The
+layout depends on codes, nodes, lengths and how many numbers the text contains, never on wording.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tui.status.health.checks import MEMBER_STATES, member_state_text
+from tui.status.health.findings import Assessment, assess
+from tui.status.state.agreement import agreement
+from tui.status.text.external_systems import FIRST_POLLS_US, first_poll_at
+from tui.status.text.finding_text import describe_within
+from tui.status.text.statements import REPLICA_CODES, long_text, short_text, statement
+from tui.view.format import NAME, Span, StatusLine, duration, joined
+from tui.view.model import ClusterView, Memo
+from tui.view.text_width import text_width
+
+TEXT_MAX: Final = 118
+"""Maximum width of the verdict on a wide screen, in columns."""
+SHORT_MAX: Final = 78
+"""Maximum width of the verdict on an 80-column screen."""
+FIGURES_MAX: Final = 3
+"""Maximum count of numbers in the dashboard's verdict, unless its first finding alone has more."""
+FIGURE: Final = re.compile(
+    r"(?<![\w.@-])(?!\d+(?:\.\d+){3})"
+    r"\d[\d,.:]*(?:/\d[\d,]*)?(?: of (?:the )?\d[\d,]*)?(?: ?(?:%|s|ms|min|h|MB|kB)\b)?(?![\w@])"
+)
+"""Matches a number with its unit. A ratio such as "2 of 3" counts as one number, and an IP
+address doesn't count.
+"""
+_OMITTED: Final = ("no-arbiter", "rooms-well", "rooms-recovered", "client-rates")
+"""Codes of the findings that the dashboard's verdict leaves out, or adds only at its end."""
+_LAST: Final = ("rooms-recovering", "rooms-run-twice", "replicas-available")
+"""Codes of the findings that follow all others while something is wrong."""
+_ALWAYS_SHORT: Final = (
+    "nodes-agree", "node-failed", "node-dead", "several-failed", "failure-detection", "node-removed",
+    "node-recovered", "recovery-progress", "split-sides", *REPLICA_CODES,
+)  # fmt: skip
+"""Codes of the findings whose details the dashboard's panels show."""
+_WIDE_ONLY: Final = (("no-arbiter", ""), ("followers", ""))
+"""Codes and subcodes of the findings that the short verdict leaves out."""
+_ROOM_NEWS: Final = (
+    "rooms-given-up", "rooms-run-twice", "rooms-recovering", "rooms-recovered", "rooms-waiting",
+)  # fmt: skip
+
+
+class _Part(NamedTuple):
+    """A finding and the text that represents it in the status line."""
+
+    finding: Finding
+    text: str
+    complete: bool = True
+    """Whether `text` includes the finding's whole detail."""
+    others: Iterable[NodeId] = ()
+    """Further nodes that the finding can name. An adapter's cause can name any member."""
+
+    @property
+    def named(self) -> set[NodeId]:
+        """The finding's nodes that the text mentions by name. A long list of nodes appears only as
+        a count.
+        """
+        nodes = {*self.finding.nodes, *self.others}
+        return nodes.intersection(NAME.findall(self.text)) if nodes else nodes
+
+
+class _Format(NamedTuple):
+    """The punctuation and the width limit for one format of the status line."""
+
+    separator: str
+    end: str
+    width: int
+    brief: bool
+    figures: int | None = None
+    """Maximum count of numbers in the line, or None for no limit."""
+
+    def fits(self, parts: Iterable[_Part]) -> bool:
+        text = self.join(parts)
+        if text_width(text) > self.width:
+            return False
+        return self.figures is None or len(FIGURE.findall(text)) <= self.figures
+
+    def join(self, parts: Iterable[_Part]) -> str:
+        return self.separator.join(part.text for part in parts)
+
+    def spans(self, parts: Iterable[_Part]) -> tuple[Span, ...]:
+        spans: list[Span] = []
+        start = 0
+        for part in parts:
+            spans.append(Span(start, start + len(part.text), part.finding))
+            start += len(part.text) + len(self.separator)
+        return tuple(spans)
+
+
+_STATES: Final = ("node-dead", "node-failed", "node-silent")
+"""Codes of the statements that only give the state of some nodes."""
+_WIDE: Final = _Format(" ", ".", TEXT_MAX, brief=False)
+_NARROW: Final = _Format(" · ", "", SHORT_MAX, brief=True)
+_VERDICTS: Final = Memo[StatusLine](8)
+
+
+def verdict(view: ClusterView, now: int) -> StatusLine:
+    """Return the cluster's health summary: the worst problem, which nodes have detected it, and the
+    risk to data.
+    """
+    return _VERDICTS.get(view, now, lambda: _lay_out(view, now))
+
+
+def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True) -> StatusLine:
+    """Return the health summary for the dashboard: short sentences with few numbers, most important
+    first.
+
+    If `rates` is true, the summary of a healthy cluster ends with its request rate and latency.
+    """
+    assessment = assess(view, now)
+    form = _Format(" ", ".", width, brief=True, figures=FIGURES_MAX)
+    first, *others = _worth_showing(assessment)
+    if view.observed.rings and first in view.troubles:  # Its cause already has the nodes' state.
+        others = [f for f in others if f.code not in _STATES or not {*f.nodes} <= {*first.nodes}]
+    parts = [_main_part(view, now, first, form), *(_render(view, now, f, form) for f in others)]
+    after_first = replace(assessment, lead=max(1, assessment.lead))
+    parts = _fit(parts, after_first, form, assessment.unexplained)
+    extra = [
+        part if part.finding.alarm else _render(view, now, part.finding, form)
+        for part in _uncovered(view, now, assessment, parts)
+    ]
+    if rates and assessment.tone == "good":
+        extra += [_render(view, now, f, form) for f in assessment.line if f.code == "client-rates"]
+    parts = _fill([*parts, *extra], form)
+    return StatusLine(form.join(parts), assessment.tone, spans=form.spans(parts))
+
+
+def _worth_showing(assessment: Assessment) -> list[Finding]:
+    """Return the findings to show on the dashboard. Routine messages are omitted while there is a
+    problem.
+    """
+    line = [finding for finding in assessment.line if finding.code not in _OMITTED]
+    if assessment.tone != "good":
+        line = [
+            finding for finding in line if (finding.code, finding.subcode) != ("nodes-agree", "")
+        ] or line
+        line.sort(key=lambda finding: finding.code in _LAST)
+    return line or [assessment.line[0]]
+
+
+def _main_part(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Part:
+    """Format the leading message of the status line, using the longest wording that fits."""
+    forms = [] if finding.code in _ALWAYS_SHORT else [form._replace(brief=False)]
+    parts = [_render(view, now, finding, variant) for variant in (*forms, form)]
+    bare = [
+        _Part(finding, f"{text}{form.end}", complete=False)
+        for text in (finding.short, finding.impact)
+        if text
+    ]
+    fitting = (part for part in (*parts, *bare) if text_width(part.text) <= form.width)
+    return next((part for part in parts if form.fits([part])), next(fitting, parts[-1]))
+
+
+def _lay_out(view: ClusterView, now: int) -> StatusLine:
+    assessment = assess(view, now)
+    wide, narrow = (_line(view, now, assessment, form) for form in (_WIDE, _NARROW))
+    rest = _uncovered(view, now, assessment, wide)
+    while rest and len(_WIDE.join([*wide, rest[0]])) <= TEXT_MAX:
+        wide.append(rest.pop(0))
+    return StatusLine(
+        _WIDE.join(wide),
+        assessment.tone,
+        _NARROW.join(narrow),
+        _WIDE.join(rest),
+        _WIDE.spans([*wide, *rest]),
+        _NARROW.spans(narrow),
+    )
+
+
+def age_text(view: ClusterView, now: int, finding: Finding) -> str:
+    """Return how long an adapter's finding has lasted, or an empty string if it is new or undated."""
+    # A problem that the first polls found can be much older than its start time says.
+    is_undated = 0 <= finding.since - first_poll_at(view) < FIRST_POLLS_US and view.observed.rings
+    is_old = 0 < finding.since < now - 1_000_000
+    return duration(now - finding.since) if is_old and not is_undated else ""
+
+
+def _render(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Part:
+    """Format one message for the status line. A message from an external system's adapter also
+    shows its age, and is shortened to fit the line.
+    """
+    if finding not in view.troubles:
+        return _Part(
+            finding, f"{short_text(finding) if form.brief else long_text(finding)}{form.end}"
+        )
+    age = "" if form.brief else age_text(view, now, finding)
+    width = form.width - len(form.end)
+    text, complete = describe_within(finding, width, view.nodes, age, brief=form.brief)
+    return _Part(finding, f"{text}{form.end}", complete, view.nodes)
+
+
+def _line(view: ClusterView, now: int, assessment: Assessment, form: _Format) -> list[_Part]:
+    """Return the parts of the status line in the given format.
+
+    Messages about rooms never displace the count of available replicas. If both don't fit, the
+    messages about rooms are shortened first, and then the main findings.
+    """
+    parts = [
+        _render(view, now, finding, form)
+        for finding in assessment.line
+        if not (form.brief and (finding.code, finding.subcode) in _WIDE_ONLY)
+    ]
+    shown = _fit(parts, assessment, form, assessment.unexplained)
+    replicas = [part for part in parts if part.finding.code in REPLICA_CODES]
+    rooms = [part for part in parts if part.finding.code in _ROOM_NEWS]
+    if not rooms or all(part in shown for part in replicas):
+        return shown
+    main = parts[: max(1, assessment.lead)]
+    others = [part for part in parts[len(main) :] if part not in replicas and part not in rooms]
+    short_rooms = [_Part(part.finding, f"{short_text(part.finding)}{form.end}") for part in rooms]
+    short_main = [_without_detail(part, form) for part in main]
+    for head, room_parts in ((main, rooms), (main, short_rooms), (short_main, short_rooms)):
+        shown = _fit([*head, *room_parts, *replicas, *others], assessment, form)
+        if all(part in shown for part in (*room_parts, *replicas)):
+            return shown
+    return _fit([*short_main, *replicas, *short_rooms, *others], assessment, form)
+
+
+def _without_detail(part: _Part, form: _Format) -> _Part:
+    finding = part.finding
+    if finding.alarm:
+        return part
+    text = (form.brief and finding.short) or finding.impact
+    return _Part(finding, f"{text}{form.end}", complete=False)
+
+
+def _fit(
+    parts: list[_Part], assessment: Assessment, form: _Format, unexplained: Sequence[Finding] = ()
+) -> list[_Part]:
+    """Return the messages that fit in the status line. If they don't mention every node that is
+    down, a short reminder about those nodes is added.
+    """
+    shown, reminded = _fill(parts, form), set[NodeId]()
+    while assessment.gone:
+        named = {
+            name
+            for part in shown
+            if part in parts and part.finding not in unexplained
+            for name in part.named
+        }
+        unnamed = {*assessment.gone} - named
+        if unnamed <= reminded:
+            break
+        reminded |= unnamed  # The reminder can displace a part that named other nodes.
+        names = [name for name in assessment.gone if name in reminded]
+        text = f"{joined(names)} {'is' if len(names) == 1 else 'are'} still down"
+        reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
+        shown = _fill([*parts[: assessment.lead], reminder, *parts[assessment.lead :]], form)
+    return shown
+
+
+def _fill(parts: list[_Part], form: _Format) -> list[_Part]:
+    """Select the messages for the status line. The first message is always included. Each further
+    message is included if it fits and adds new information.
+    """
+    shown = parts[:1]
+    for part in parts[1:]:
+        if form.fits([*shown, part]) and not any(_repeats(part, other) for other in shown):
+            shown.append(part)
+    return shown
+
+
+def _repeats(part: _Part, earlier: _Part) -> bool:
+    """Return whether a part of the status line only repeats information from an earlier part."""
+    if (part.finding.code, earlier.finding.code) == ("node-replaced", "copies-missing"):
+        # The alarm already names the new master.
+        return earlier.named.issuperset(part.finding.nodes)
+    return part.text == earlier.text
+
+
+def _uncovered(
+    view: ClusterView, now: int, assessment: Assessment, line: list[_Part]
+) -> list[_Part]:
+    """Return the additional messages for the full health summary. They describe the problems that
+    the status line doesn't already mention.
+    """
+    parts = list(line)
+    for finding in assessment.extra:
+        if any(part.finding == finding for part in parts) or _is_implied(finding, parts):
+            continue
+        if finding.subcode not in MEMBER_STATES or finding in view.troubles:
+            parts.append(_render(view, now, finding, _WIDE))
+            continue
+        known = _named(parts) | agreement(view, now).doubts.keys()
+        if names := [name for name in finding.nodes if name not in known]:
+            parts.append(_Part(finding, f"{member_state_text(finding.subcode, names)}."))
+    return parts[len(line) :]
+
+
+def _is_implied(finding: Finding, parts: list[_Part]) -> bool:
+    """Return whether other findings that are shown make this one redundant."""
+    if finding.code == "accusations":
+        return _named(parts).issuperset(finding.nodes)
+    return finding.subcode == "join-data" and any(
+        part.complete
+        and (part.finding.code, part.finding.nodes) == ("data-diverges", finding.nodes)
+        for part in parts
+    )
+
+
+def _named(parts: list[_Part]) -> set[NodeId]:
+    """Return the nodes that the parts of the status line mention.
+
+    An alarm from an external system counts as mentioning all its nodes, even if its text
+    abbreviates or only counts them.
+    """
+    named = {name for part in parts for name in part.named}
+    reported = (part.finding for part in parts if part.finding.alarm and not part.finding.summary)
+    return named.union(*(finding.nodes for finding in reported))

@@ -1,0 +1,237 @@
+"""Health checks for the voters of a `majority` cluster.
+
+A live founder of an earlier release doesn't report its role, and counts as a voter.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final, NamedTuple
+
+from cluster.config import SECOND
+from cluster.findings import AlarmCode, Finding
+from cluster.membership.members import NodeId
+from cluster.snapshot import VotingState
+from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.state.agreement import Agreement
+from tui.status.text.statements import agreeing, present, with_verb
+from tui.view.format import joined
+from tui.view.model import ClusterView
+
+STARTUP_US: Final = 5 * SECOND
+"""Microseconds that founders have to start and to copy the master's data before an alarm is raised.
+"""
+
+
+class _Electorate(NamedTuple):
+    """The founding members that most live nodes report, grouped by whether they can vote."""
+
+    reports: dict[NodeId, VotingState]
+    founders: tuple[NodeId, ...]
+    absent: tuple[NodeId, ...]
+    """Founders that don't report."""
+    voteless: tuple[NodeId, ...]
+    """Live founders that must copy a master before they vote."""
+
+    @property
+    def majority(self) -> int:
+        return len(self.founders) // 2 + 1
+
+    @property
+    def voters(self) -> int:
+        return len(self.founders) - len(self.absent) - len(self.voteless)
+
+    @property
+    def risk(self) -> AlarmCode:
+        """The alarm code for a cluster that still serves requests although one of its founding
+        members can't vote.
+        """
+        return "no-spare" if self.voters <= self.majority else "copies-missing"
+
+
+def _electorate(view: ClusterView, judged: Agreement) -> _Electorate | None:
+    """Group the cluster's founding members by whether they can vote in elections.
+
+    Return None if no node reports the founding members, or if the dashboard watches only a sample
+    of the nodes.
+    """
+    reports = {
+        name: state for name in judged.observers if (state := view.nodes[name].voting) is not None
+    }
+    if not reports or view.sample is not None:
+        return None
+    founders = Counter(state.founders for state in reports.values()).most_common(1)[0][0]
+    absent = in_order(name for name in founders if name not in judged.observers)
+    voteless = in_order(n for n in founders if n in reports and reports[n].role != "voter")
+    return _Electorate(reports, founders, absent, voteless)
+
+
+def _has_master(view: ClusterView, judged: Agreement) -> bool:
+    return any(view.nodes[name].rule.leads for name in judged.observers)
+
+
+def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool:
+    return all(view.nodes[name].started_at > now - STARTUP_US for name in names)
+
+
+def check_voters(view: ClusterView, judged: Agreement, now: int) -> list[Finding]:
+    """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
+    about who they are, or if some of them can't vote.
+    """
+    electorate = _electorate(view, judged)
+    if electorate is None:
+        return []
+    serving = _has_master(view, judged)
+    alarms = present(_founders_differ(electorate, serving=serving))
+    if serving and not _is_starting(view, judged.observers, now):
+        alarms += present(_founder_missing(view, electorate), _without_vote(view, electorate, now))
+    return alarms
+
+
+def awaited_founders(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
+    """Return the founding members that a rolling restart must wait for. They must be able to vote
+    again before another node is stopped.
+    """
+    electorate = _electorate(view, judged)
+    if electorate is None:
+        return ()
+    has_spare = electorate.voters > electorate.majority
+    return in_order((*electorate.voteless, *(() if has_spare else electorate.absent)))
+
+
+def explain_missing_master(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+    """Return the reason why no election can succeed. Return None if an election can succeed or a
+    master already exists.
+    """
+    electorate = _electorate(view, judged)
+    if electorate is None or _has_master(view, judged) or _is_starting(view, judged.observers, now):
+        return None
+    states = electorate.reports.values()
+    # Nodes of earlier releases don't report whether the cluster has served.
+    is_new = len(states) == len(judged.observers) and not any(s.established for s in states)
+    if is_new:
+        required = {name for state in states for name in state.required}
+        missing = in_order(required.intersection(electorate.absent))
+        return _founders_not_started(missing) if missing else None
+    if electorate.voters >= electorate.majority:
+        return None
+    if electorate.absent:
+        return _voters_down(electorate)
+    lost = in_order(n for n in electorate.voteless if electorate.reports[n].role != "restored")
+    # With all founders running, an election fails only if a majority has no vote and some aren't restored.
+    can_elect = len(electorate.voteless) < electorate.majority or not lost
+    return None if can_elect or _is_starting(view, lost, now) else _voters_lost_data(lost)
+
+
+def _founders_not_started(names: tuple[NodeId, ...]) -> Finding:
+    return diagnose(
+        "no-master",
+        "founders-not-started",
+        names,
+        impact="No master is elected, so all requests fail",
+        cause=f"a new cluster needs {joined(names)} for its first election",
+        next_step=f"start {joined(names)}, or check --join and the network if already started",
+        short=f"The first election is waiting for {joined(names, SHORT_NAMES_MAX)}",
+        short_step=f"start {agreeing(names, 'that founder', 'those founders')}",
+        must_start=names,
+    )
+
+
+def _voters_down(electorate: _Electorate) -> Finding:
+    names, total = electorate.absent, len(electorate.founders)
+    count = f"{electorate.voters} of {total} founders can vote"
+    return diagnose(
+        "no-master",
+        "voters-down",
+        names,
+        impact="No master can be elected, so all requests fail",
+        cause=f"{count}, and an election needs {electorate.majority}",
+        next_step=f"start or reconnect {joined(names)} with the original data",
+        short=f"There is no master, because {count}",
+        short_step=f"start {joined(names, SHORT_NAMES_MAX)}",
+        must_start=names,
+    )
+
+
+def _voters_lost_data(names: tuple[NodeId, ...]) -> Finding:
+    return diagnose(
+        "no-master",
+        "voters-lost-data",
+        names,
+        impact="No master can be elected, so all requests fail",
+        cause=f"{with_verb(names, 'has', 'have')} empty or damaged data and cannot vote",
+        next_step=f"restart {joined(names)} with the original data, "
+        "or with --restored to accept that acknowledged writes might be lost",
+        short=f"There is no master, because {joined(names, SHORT_NAMES_MAX)} lost data",
+        short_step="restore the original data, or see --restored",
+    )
+
+
+def _founders_differ(electorate: _Electorate, *, serving: bool) -> Finding | None:
+    reports, founders = electorate.reports, electorate.founders
+    agreed = {name: state for name, state in reports.items() if state.founders == founders}
+    rejected = (name for state in agreed.values() for name in state.conflicts)
+    names = in_order((*rejected, *(reports.keys() - agreed.keys())))
+    if not names:
+        return None
+    return diagnose(
+        "views-differ",
+        "founders-differ",
+        names,
+        impact=f"{joined(names)} cannot take part in the cluster",
+        cause=f"--founders or --architecture differs from that of {joined(in_order(agreed))}",
+        next_step="restart the misconfigured nodes with the cluster's options; "
+        f"{next(iter(agreed))} has --architecture majority --founders {','.join(founders)}",
+        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} different --founders",
+        short_step="give all nodes the same list and architecture",
+        clients_served=serving,
+    )
+
+
+def _founder_missing(view: ClusterView, electorate: _Electorate) -> Finding | None:
+    """Return an alarm if a founding member is missing from the cluster's member list. Members that
+    are listed but down are covered by other checks.
+    """
+    names = tuple(name for name in electorate.absent if name not in view.nodes)
+    if not names:
+        return None
+    return diagnose(
+        electorate.risk,
+        "founder-missing",
+        names,
+        impact=_margin(electorate),
+        cause=f"{with_verb(names, 'is', 'are')} listed in --founders but not in the cluster",
+        next_step=f"start {joined(names)}, or check --join and the network if already started",
+        short=f"{agreeing(names, 'Founder', 'Founders')} "
+        f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} not joined",
+        short_step=f"start {agreeing(names, 'it', 'them')} before you stop another node",
+        link="matrix",
+        clients_served=True,
+        must_start=names,
+    )
+
+
+def _without_vote(view: ClusterView, electorate: _Electorate, now: int) -> Finding | None:
+    names = tuple(
+        name
+        for name in electorate.voteless
+        if electorate.reports[name].role == "damaged" or not _is_starting(view, (name,), now)
+    )
+    if not names:
+        return None
+    return diagnose(
+        electorate.risk,
+        "founder-without-vote",
+        names,
+        impact=_margin(electorate),
+        cause=f"{joined(names)} must copy the master's data before voting",
+        next_step="keep all founders running until `status --wait` exits with 0",
+        short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
+        short_step="don't stop another node until the copy is complete",
+        link="matrix",
+        clients_served=True,
+    )
+
+
+def _margin(electorate: _Electorate) -> str:
+    return f"Only {electorate.voters} of {len(electorate.founders)} founders can vote"

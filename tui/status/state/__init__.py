@@ -1,0 +1,1 @@
+"""Derives the state of nodes, partitions and external systems from a view."""

@@ -1,0 +1,483 @@
+"""Determines the state of each node, and the number of available replicas of each partition.
+
+A node's state is the majority opinion of the live observers, or of its own side during a split. A
+single credible suspicion makes the node "suspect". While the peers still consider the node alive,
+other evidence takes precedence: a killed process is "gone", and a node whose disk rejects writes is
+"refusing". The node's opinion of itself counts only if it is the only observer.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Final, Literal, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import RingTable
+from tui.glyphs import SETS, GlyphSet
+from tui.status.state.agreement import Agreement, SubjectOpinions, agreement, is_live
+from tui.view.model import ClusterView, Memo, NodeView
+
+# --- available replicas ---------------------------------------------------------------------------
+#
+# A replica is unavailable if its process has stopped, if it is still receiving the partition, or if
+# most live peers suspect it and there is no evidence that it is running. If partitions have
+# masters, a partition is unavailable without its master until a replica is promoted. During a
+# split, only the side with the most replicas of a partition counts, and the larger side wins a tie.
+# Hints don't count, because they preserve writes but can't serve a partition.
+
+
+def common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
+    """Return the hash ring that most live nodes use.
+
+    If no live node has a ring, all known nodes are counted. In a tie, the ring with more members is
+    chosen.
+    """
+    live = [n.ring for n in nodes.values() if n.ring is not None and is_live(n, now)]
+    rings = live or [n.ring for n in nodes.values() if n.ring is not None]
+    if not rings:
+        return None
+    if all(ring.digest == rings[0].digest for ring in rings):
+        return rings[0]  # This is the usual case, and each frame needs the ring many times.
+    votes = Counter(ring.digest for ring in rings)
+    return max(rings, key=lambda ring: (votes[ring.digest], len(ring.members), ring.digest))
+
+
+def serves(node: NodeView, judged: Agreement) -> bool:
+    """Return whether a node is believed to be serving requests."""
+    if node.process in ("gone", "paused") or node.mute:
+        return False
+    if node.name in judged.doubts:
+        return True
+    subject = judged.subjects.get(node.name)
+    if subject is None or subject.majority is None:
+        return node.connected
+    return 2 * subject.accusers <= subject.observers and subject.majority.state < MemberState.LEFT
+
+
+def partitions_by_replica_count(
+    nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int
+) -> tuple[int, ...]:
+    """Return the number of partitions with 0, 1, ... N available replicas, or an empty tuple if
+    there is no ring.
+    """
+    return _COUNTS_BY_VIEW.of((nodes, judged), now, lambda: _count_served(nodes, judged, now))
+
+
+def _count_served(nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int) -> tuple[int, ...]:
+    ring = common_ring(nodes, now)
+    if ring is None:
+        return ()
+    if judged.parted and not ring.led:
+        return _count_served_in_split(ring, nodes, judged)
+    up: list[int] = []
+    missing: Counter[int] = Counter()
+    for index, name in enumerate(ring.members):
+        node = nodes.get(name)
+        up.append(1 if node is not None and serves(node, judged) else 0)
+        if node is not None and up[index]:
+            incoming = (p for p in node.filling_partitions if p < len(ring.owners))
+            missing.update(p for p in incoming if index in ring.owners[p])
+    if not missing:
+        return _COUNTS_BY_RING.get(
+            ring, tuple(up), lambda: _count_available_replicas(ring, up, missing)
+        )
+    return _count_available_replicas(ring, up, missing)
+
+
+class Shortfall(NamedTuple):
+    """The worst replica shortage in a cluster: how many partitions are affected, how many replicas
+    they have, and how many they should have.
+    """
+
+    partitions: int
+    have: int
+    wanted: int
+
+
+def without_replica(ring: RingTable) -> list[NodeId]:
+    """Return the masters that own a partition with no other replica."""
+    if not ring.led:
+        return []
+    return sorted({ring.members[owners[0]] for owners in ring.owners if len(owners) == 1})
+
+
+def shortfall(nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int) -> Shortfall | None:
+    """Return the worst replica shortage, or None if there is no shortage or no ring.
+
+    If partitions have masters, each partition is compared with its own number of owners, because
+    masters can have different numbers of replicas.
+    """
+    ring, counts = common_ring(nodes, now), partitions_by_replica_count(nodes, judged, now)
+    if ring is None or not counts:
+        return None
+    if not ring.led:
+        wanted = len(counts) - 1
+        least = next((have for have, count in enumerate(counts) if count), wanted)
+        return Shortfall(counts[least], least, wanted) if least < wanted else None
+    up = [(n := nodes.get(name)) is not None and serves(n, judged) for name in ring.members]
+    filling = [frozenset(nodes[n].filling_partitions) if n in nodes else () for n in ring.members]
+    if all(up) and not any(filling) and all(ring.owners):
+        return None
+    lacking: Counter[tuple[int, int]] = Counter()
+    for partition, owners in enumerate(ring.owners):
+        have = sum(up[o] and partition not in filling[o] for o in owners)
+        have = have if owners and up[owners[0]] else 0
+        if have < max(1, len(owners)):
+            lacking[have, max(1, len(owners))] += 1
+    if not lacking:
+        return None
+    least = min(have for have, _ in lacking)
+    alike = {wanted: count for (have, wanted), count in lacking.items() if have == least}
+    return Shortfall(sum(alike.values()), least, max(alike))
+
+
+def serving_members_by_side(
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], judged: Agreement
+) -> tuple[frozenset[int], ...]:
+    """Return the serving nodes on each side of a network split. Nodes are identified by their index
+    in the ring's member list.
+    """
+    return tuple(
+        frozenset(
+            index
+            for index, name in enumerate(ring.members)
+            if name in side and _serves_on_side(nodes[name], side, judged)
+        )
+        for side in judged.parted
+    )
+
+
+def _serves_on_side(node: NodeView, side: tuple[NodeId, ...], judged: Agreement) -> bool:
+    """Return whether a node serves requests on its side of a network split. A running node that is
+    alone on its side counts as serving.
+    """
+    if node.process in ("gone", "paused"):
+        return False
+    if node.name in judged.doubts:
+        return True
+    subject = judged.seen_by(node.name)[node.name]
+    return len(side) == 1 or 2 * subject.accusers <= subject.observers
+
+
+def side_with_most(owners: Sequence[int], groups: tuple[frozenset[int], ...]) -> frozenset[int]:
+    """Return the group that contains the most owners of a partition. The first group, which is the
+    largest, wins a tie.
+    """
+    return max(groups, key=lambda group: sum(owner in group for owner in owners))
+
+
+def _count_served_in_split(
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], judged: Agreement
+) -> tuple[int, ...]:
+    groups = serving_members_by_side(ring, nodes, judged)
+    filling = {
+        index: frozenset(nodes[name].filling_partitions)
+        for index, name in enumerate(ring.members)
+        if name in nodes and nodes[name].filling_partitions
+    }
+    counts = [0] * (ring.replicas + 1)
+    for partition, owners in enumerate(ring.owners):
+        complete = [o for o in owners if o not in filling or partition not in filling[o]]
+        best = side_with_most(complete, groups)
+        counts[sum(owner in best for owner in complete)] += 1
+    return tuple(counts)
+
+
+_COUNTS_BY_VIEW: Final = Memo[tuple[int, ...]](8)
+"""Cache of replica counts, which each frame needs about ten times."""
+_COUNTS_BY_RING: Final = Memo[tuple[int, ...]](64)
+"""Cache of replica counts by ring and available members. Sparklines need them four times per
+second, and they rarely change.
+"""
+
+
+def _count_available_replicas(
+    ring: RingTable, up: list[int], missing: Mapping[int, int]
+) -> tuple[int, ...]:
+    counts = [0] * (ring.replicas + 1)
+    serving = up.__getitem__
+    for partition, owners in enumerate(ring.owners):
+        idle = ring.led and not (owners and serving(owners[0]))
+        counts[0 if idle else sum(map(serving, owners)) - missing.get(partition, 0)] += 1
+    return tuple(counts)
+
+
+REFUSING_US: Final = 5_000_000
+"""Microseconds for which a disk counts as rejecting writes after the node's last report. Current
+nodes repeat the report while the cause lasts, but older releases report only individual rejections.
+"""
+
+
+def refuses_writes(node: NodeView, now: int) -> bool:
+    """Return whether a live node's disk rejects writes, so that the node can't acknowledge any."""
+    return node.refused_at > 0 and now - node.refused_at < REFUSING_US and is_live(node, now)
+
+
+MIN_SUCCESS_RATE: Final = 0.9
+"""Success rate of operations below which a node is reported as failing."""
+MIN_FAILED_OPERATIONS: Final = 3
+"""Minimum number of failed operations in ten seconds that raises an alarm."""
+
+
+def failing(nodes: Mapping[NodeId, NodeView], now: int) -> list[NodeView]:
+    """Return the nodes that report persistent failures of client operations.
+
+    Slow or lossy links can cause such failures even if all nodes consider each other alive. A
+    single second without failures does not clear the condition.
+    """
+    failing_nodes = [
+        node
+        for node in nodes.values()
+        if node.recent.failed_lately
+        and node.recent.failed > (1 - MIN_SUCCESS_RATE) * node.recent.tried
+        and is_live(node, now)
+    ]
+    return (
+        failing_nodes
+        if sum(node.recent.failed for node in failing_nodes) >= MIN_FAILED_OPERATIONS
+        else []
+    )
+
+
+_OWNERSHIP_CACHE: Final = Memo[dict[NodeId, int]](16)
+
+
+def replicas_per_member(ring: RingTable) -> dict[NodeId, int]:
+    """Return the number of partition replicas that each member of the ring owns."""
+    return dict(_OWNERSHIP_CACHE.get(ring, None, lambda: _count_owned_replicas(ring)))
+
+
+def _count_owned_replicas(ring: RingTable) -> dict[NodeId, int]:
+    counts = Counter(index for owners in ring.owners for index in owners)
+    return {name: counts[index] for index, name in enumerate(ring.members)}
+
+
+StateName = Literal[
+    "alive", "refusing", "suspect", "dead", "removed", "left", "gone", "paused", "joining",
+    "starting", "silent",
+]  # fmt: skip
+
+_STATE_NAMES: Final[dict[MemberState, StateName]] = {
+    MemberState.ALIVE: "alive",
+    MemberState.SUSPECT: "suspect",
+    MemberState.DEAD: "dead",
+    MemberState.REMOVED: "removed",
+    MemberState.LEFT: "left",
+}
+_ROLE: Final[dict[StateName, str]] = {
+    "alive": "alive",
+    "refusing": "suspect",
+    "suspect": "suspect",
+    "dead": "dead",
+    "removed": "dead",
+    "left": "muted",
+    "gone": "dead",
+    "paused": "suspect",
+    "joining": "joining",
+    "starting": "joining",
+    "silent": "muted",
+}
+
+
+class NodeState(Struct, frozen=True):
+    """The state of one node, as the dashboard displays it."""
+
+    word: StateName
+    said_by: int
+    """Number of live observers that share the majority opinion."""
+    observers: int
+    """Number of live observers that have an opinion, on all sides of a split."""
+    cut_off: bool = False
+    """Whether the node is running but can't reach any peer. `word` then reflects the opinion of the
+    peers.
+    """
+
+    @property
+    def said(self) -> str:
+        """The label that the dashboard shows for this state."""
+        return "cut off" if self.cut_off else self.word
+
+    @property
+    def role(self) -> str:
+        """The theme role that determines the colour of the state's label."""
+        return _ROLE["suspect" if self.cut_off and self.word == "alive" else self.word]
+
+    @property
+    def well(self) -> bool:
+        """Whether the node is alive and can reach its peers."""
+        return self.word == "alive" and not self.cut_off
+
+    def glyph(self, name: GlyphSet) -> str:
+        """Return the symbol for this state from the named glyph set."""
+        glyphs = SETS[name]
+        match "suspect" if self.cut_off and self.word == "alive" else self.word:
+            case "alive":
+                return glyphs.alive
+            case "suspect" | "refusing":
+                return glyphs.suspect
+            case "dead" | "removed":
+                return glyphs.dead
+            case "left":
+                return glyphs.left
+            case "gone" | "paused" | "silent":
+                return glyphs.silent
+            case "joining" | "starting":
+                return glyphs.joining
+
+
+def node_state(view: ClusterView, name: NodeId, now: int) -> NodeState:
+    return state_of(view.nodes[name], agreement(view, now), now)
+
+
+def node_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
+    """Return the state of every node, in the order of the cluster view."""
+    judged = agreement(view, now)
+    return {name: state_of(node, judged, now) for name, node in view.nodes.items()}
+
+
+def state_of(node: NodeView, judged: Agreement, now: int) -> NodeState:
+    """Return the state to display for one node. `judged` is the precomputed comparison of all
+    nodes' member lists.
+    """
+    state = _observed_state(node, judged, now)
+    alone = (node.name,) in judged.parted and node.name not in judged.apart
+    return replace(state, cut_off=True) if alone else state
+
+
+def _observed_state(node: NodeView, judged: Agreement, now: int) -> NodeState:
+    subject = judged.seen_by(node.name)[node.name]
+    observer_count = judged.subjects[node.name].observers
+    if node.name in judged.apart:
+        return NodeState("alive", 0, observer_count)
+    if subject.majority is None:
+        return NodeState(_state_without_opinions(node, judged, now), 0, 0)
+    state = subject.majority.state
+    label, count = _STATE_NAMES[state], subject.holders
+    if (override := _state_despite_stale_opinions(node, judged)) is not None:
+        non_accusers = subject.observers - subject.accusers
+        return NodeState(
+            override, subject.accusers if override == "suspect" else non_accusers, observer_count
+        )
+    newest = subject.newest
+    if newest is not None and newest.epoch > subject.majority.epoch:
+        return NodeState("joining", subject.observers - len(subject.late), observer_count)
+    if state is MemberState.ALIVE:
+        suspicions = _count_credible_suspicions(subject, judged)
+        suspects = node.telling is None or node.telling.suspects
+        if suspicions and (suspects or not is_live(node, now)):
+            return NodeState("suspect", suspicions, observer_count)
+        if node.process == "gone":
+            label = "gone"
+        elif node.process == "paused":
+            label = "paused"
+        elif node.mute or node.window_fails:
+            label = "silent"  # Clients can't reach the node, regardless of what its peers report.
+        elif refuses_writes(node, now):
+            # The node reports this itself, so no observers are counted.
+            return NodeState("refusing", 0, 0)
+    elif state is not MemberState.SUSPECT and node.process == "starting":
+        label = "starting"
+    return NodeState(label, count, observer_count)
+
+
+def _state_despite_stale_opinions(node: NodeView, judged: Agreement) -> StateName | None:
+    """Return the state to display for a node that is running although its peers still consider it
+    failed. Return None for any other node.
+    """
+    if is_rejoining(node, judged):
+        return "joining"
+    accusers, column = judged.doubts.get(node.name), judged.seen_by(node.name)[node.name]
+    if accusers is None or column.majority is None:
+        return None
+    if not accusers:
+        return "alive"
+    # The node is not dead while some peers can still reach it.
+    partly_reachable = column.majority.state > MemberState.SUSPECT and not column.agreed
+    return "suspect" if partly_reachable else None
+
+
+def is_rejoining(node: NodeView, judged: Agreement) -> bool:
+    """Return whether a node has restarted while its peers still report the failure of its previous
+    process.
+    """
+    majority = judged.seen_by(node.name)[node.name].majority
+    return (
+        node.telling is None
+        and node.name in judged.observers
+        and node.name not in judged.doubts
+        and majority is not None
+        and majority.epoch < node.epoch
+        and MemberState.SUSPECT <= majority.state <= MemberState.REMOVED
+    )
+
+
+def has_left(node: NodeView, judged: Agreement) -> bool:
+    """Return whether a node has left the cluster gracefully and has not rejoined."""
+    if node.departed:
+        return True
+    subject = judged.subjects.get(node.name)
+    majority = subject.majority if subject else None
+    return (
+        majority is not None and majority.state is MemberState.LEFT and majority.epoch >= node.epoch
+    )
+
+
+def _count_credible_suspicions(subject: SubjectOpinions, judged: Agreement) -> int:
+    """Return the number of observers that consider a node suspect or dead.
+
+    Observers that are themselves suspected by the majority don't count, because an isolated node
+    suspects all its peers.
+    """
+    newest = subject.newest
+    if newest is None or newest.state not in (MemberState.SUSPECT, MemberState.DEAD):
+        return 0
+    return sum(
+        1
+        for other in judged.side_of(subject.name)
+        if other != subject.name
+        and other not in subject.late
+        and judged.state(other) is MemberState.ALIVE
+    )
+
+
+def _state_without_opinions(node: NodeView, judged: Agreement, now: int) -> StateName:
+    """Return the state of a node that is in no live node's member list. The state is derived from
+    the node's process status and its own reports.
+    """
+    match node.process:
+        case "gone" | "starting" | "paused":
+            return node.process
+        case "running" | "unknown":
+            pass
+    if node.departed:
+        return "left"
+    if not is_live(node, now):
+        return "silent"
+    return "alive" if judged.observers == (node.name,) else "joining"
+
+
+def gone(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
+    """Return the nodes that are marked as dead or removed, or whose process has exited.
+
+    Running nodes and nodes that left gracefully are excluded. The process state of an external node
+    is ignored, because it only shows that the node refuses the dashboard's connection.
+    """
+    is_external = any(node.telling is not None for node in view.nodes.values())
+    names: list[NodeId] = []
+    for name, node in view.nodes.items():
+        state = judged.state(name)
+        exited = (
+            node.process == "gone" and bool(node.epoch) and not node.departed and not is_external
+        )
+        if name in judged.doubts or is_rejoining(node, judged):
+            # The node is running, so its accusers either can't reach it or are out of date.
+            continue
+        if state in (MemberState.DEAD, MemberState.REMOVED) or (
+            exited and state is not MemberState.LEFT
+        ):
+            names.append(name)
+    return tuple(names)

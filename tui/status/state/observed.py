@@ -1,0 +1,361 @@
+"""Interprets an external system's groups, named rings, named processes and recovery stages.
+
+The dashboard and the commands share these results. All figures come from the exact ranges.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.membership.members import MemberState, NodeId, natural_order
+from cluster.observed import (
+    GroupOpinion,
+    NamedProcess,
+    ObservedGroup,
+    ObservedRing,
+    RecoveryStage,
+    RingLayout,
+    SkippedCheck,
+)
+from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.coverage import serves
+from tui.view.format import counted, joined
+from tui.view.key_hashes import KEY_HASHES
+from tui.view.model import ClusterView, Memo, NodeView
+from tui.view.ring_ranges import owners_of, range_at, range_lengths, ring_size
+
+
+def plural(term: str) -> str:
+    """Return the plural of a system's term, such as "copies" or "token ranges"."""
+    return f"{term[:-1]}ies" if term.endswith("y") and term[-2:-1] not in "aeiou" else f"{term}s"
+
+
+def count_of(count: int, term: str) -> str:
+    return counted(count, term, plural(term))
+
+
+def percent(fraction: float, digits: int = 0) -> str:
+    """Format a fraction as a percentage.
+
+    A value strictly between 0 and 1 is never rounded to 0% or to 100%.
+    """
+    step = 10**-digits
+    if 0 < 100 * fraction < step:
+        return f"<{step:g}%"
+    return f"{min(100 * fraction, 100 - step) if fraction < 1 else 100:.{digits}f}%"
+
+
+def skipped_text(check: SkippedCheck, *, brief: bool = False) -> str:
+    """Describe a check that couldn't be performed.
+
+    If `brief` is true, the affected nodes and the reason are omitted.
+    """
+    text = f"Could not check {check.subject}"
+    where = f" on {joined(check.nodes)}" if check.nodes else ""
+    return text if brief else f"{text}{where}: {check.reason}"
+
+
+# --- rings -----------------------------------------------------------------------------------------
+
+
+def ring_title(ring: ObservedRing) -> str:
+    """Return a name such as "keyspace shop" or "database a and 99 more"."""
+    more = f" and {ring.count - 1:,} more" if ring.count > 1 else ""
+    return f"{ring.layout.terms.ring} {ring.names[0]}{more}"
+
+
+def agreement_text(ring: ObservedRing) -> str:
+    """Describe how many nodes agree on a ring's most common layout, such as "2 of 3 nodes agree".
+
+    Only the nodes that have the ring are counted.
+    """
+    same = len(ring.opinions[0].observers)
+    if ring.agreed:
+        return f"{same} nodes agree" if same > 1 else "1 node reports it"
+    total = sum(len(opinion.observers) for opinion in ring.opinions)
+    return f"{same} of {total} nodes agree" if same > 1 else f"all {total} nodes differ"
+
+
+class Extent(NamedTuple):
+    """The size of a set of ranges, as a count and as a fraction of the ring."""
+
+    ranges: int
+    fraction: float
+
+
+class RingAvailability(NamedTuple):
+    """The availability of a ring's ranges, based on how many owners of each range are up.
+
+    During a network split, the counts describe the clients of one side.
+    """
+
+    live: tuple[int, ...]
+    """Number of live owners of each range."""
+    full: Extent
+    degraded: Extent
+    """The ranges that lack an owner, but still have a quorum."""
+    critical: Extent
+    """The ranges without a quorum, or without a live owner if the system has no quorums."""
+    unserved: Extent
+    """The ranges without a live owner."""
+    down: frozenset[NodeId]
+    """The members that aren't serving, or that `side` can't reach."""
+    side: tuple[NodeId, ...] = ()
+    """The nodes whose view the counts describe. Empty if all running nodes reach each other."""
+
+
+def range_level(layout: RingLayout, index: int, live: int) -> int:
+    """Return the severity level of a range that has `live` owners up.
+
+    The level is 2 if the range has no quorum or no live owner. Otherwise, it is 1 if some owners
+    are down, and 0 if all owners are up.
+    """
+    return 2 if live < max(1, layout.quorum) else int(live < len(layout.owners[index]))
+
+
+def availability(
+    view: ClusterView, now: int, layout: RingLayout, seen_from: NodeId | None = None
+) -> RingAvailability:
+    """Return the availability of a ring's ranges.
+
+    An owner that isn't a node of the cluster is considered down. However, if none of the ring's
+    members are nodes of the cluster, all owners are considered up. During a network split, the
+    result describes the side of the node `seen_from`, or by default the worst side.
+    """
+    members, judged = frozenset(layout.members), agreement(view, now)
+    if members.isdisjoint(view.nodes):
+        return _availability(layout, members, ())
+    idle = out_of_service(view)
+    views = _VIEWS.get(view, now, lambda: _distinct_views(view, judged))
+    sides = [side for side in views if not members.isdisjoint(side)]
+    if not sides:
+        up = frozenset(node.name for node in _as_replicas(view) if serves(node, judged))
+        return _availability(layout, up - idle, ())
+    chosen = [side for side in sides if seen_from in side] or sides
+    states = (_availability(layout, views[side] - idle, side) for side in chosen)
+    return max(states, key=lambda state: (state.unserved.fraction, state.critical.fraction))
+
+
+def _as_replicas(view: ClusterView) -> list[NodeView]:
+    """Return the nodes. A node that has only closed its client port still responds to its peers."""
+    closed = {n for t in view.troubles if t.subcode == "client-port-closed" for n in t.nodes}
+    return [replace(n, mute=False) if n.name in closed else n for n in view.nodes.values()]
+
+
+def out_of_service(view: ClusterView) -> frozenset[NodeId]:
+    """Return the running nodes whose replicas serve no requests, as in maintenance mode."""
+    return frozenset(name for finding in view.troubles for name in finding.out_of_service)
+
+
+_VIEWS: Final = Memo[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
+
+
+def _distinct_views(
+    view: ClusterView, judged: Agreement
+) -> dict[tuple[NodeId, ...], frozenset[NodeId]]:
+    """Group the live nodes by the peers that they can reach, and return those peers for each group.
+
+    The result is empty unless a running node is cut off from some peer. A node that is only slow to
+    respond to polls is reachable for every node that considers it alive.
+    """
+    if not judged.parted and not any(judged.subjects[n].accusers for n in judged.observers):
+        return {}
+    running = {node.name for node in _as_replicas(view) if not node.mute and node.process != "gone"}
+    groups: dict[frozenset[NodeId], list[NodeId]] = {}
+    for name in judged.observers:
+        beliefs = view.nodes[name].beliefs.items()
+        alive = (peer for peer, belief in beliefs if belief.state is MemberState.ALIVE)
+        groups.setdefault(frozenset((name, *running.intersection(alive))), []).append(name)
+    return {tuple(names): reached for reached, names in groups.items()}
+
+
+@lru_cache(maxsize=256)
+def _availability(
+    layout: RingLayout, up: frozenset[NodeId], side: tuple[NodeId, ...]
+) -> RingAvailability:
+    indexes = {index for index, name in enumerate(layout.members) if name in up}
+    counts = {owners: len(indexes.intersection(owners)) for owners in set(layout.owners)}
+    live, lengths = tuple(counts[owners] for owners in layout.owners), range_lengths(layout)
+    levels = [range_level(layout, index, count) for index, count in enumerate(live)]
+
+    def extent(values: Sequence[int], wanted: int) -> Extent:
+        chosen = [length for length, value in zip(lengths, values, strict=True) if value == wanted]
+        return Extent(len(chosen), sum(chosen) / ring_size(layout))
+
+    down = frozenset(layout.members) - up
+    return RingAvailability(
+        live, extent(levels, 0), extent(levels, 1), extent(levels, 2), extent(live, 0), down, side
+    )
+
+
+def _is_internal(name: str) -> bool:
+    """Return whether a ring holds the system's own data, such as `_users` or `system_auth`."""
+    return name.startswith(("_", "system_"))
+
+
+def _wanted_names(view: ClusterView, name: str) -> list[str]:
+    """Return `name`, followed by the names of the rings that the alarms concern."""
+    return [name, *(each for finding in view.troubles if finding.alarm for each in finding.rings)]
+
+
+def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
+    """Return the ring with the given name, or None if there are no rings.
+
+    If no ring has that name, return the ring that the first alarm concerns, or otherwise the ring
+    with the most severe problem.
+    """
+    rings = view.observed.rings
+    if len(rings) < 2:
+        return rings[0] if rings else None
+
+    def severity(ring: ObservedRing) -> tuple[bool, bool, bool, float, bool, bool, bool]:
+        state = availability(view, now, ring.layout)
+        fails, has_user_data = state.critical.ranges > 0, not all(map(_is_internal, ring.names))
+        return (
+            state.unserved.ranges > 0, fails, fails and has_user_data, state.critical.fraction,
+            not ring.agreed, state.degraded.ranges > 0, has_user_data,
+        )  # fmt: skip
+
+    named = (ring for each in _wanted_names(view, name) for ring in rings if each in ring.names)
+    return next(named, None) or max(rings, key=severity)
+
+
+def ring_name(view: ClusterView, ring: ObservedRing, name: str = "") -> str:
+    """Return the name that represents a set of rings with equal layouts.
+
+    The first choice is `name`, the second a ring that an alarm concerns, and the third a ring with
+    user data.
+    """
+    wanted = (each for each in _wanted_names(view, name) if each in ring.names)
+    return next(wanted, "") or min(ring.names, key=_is_internal)
+
+
+def adjacent_ring(view: ClusterView, now: int, name: str, step: int) -> str:
+    """Return the name of the ring after or before the shown ring."""
+    rings, ring = view.observed.rings, shown_ring(view, now, name)
+    return ring_name(view, rings[(rings.index(ring) + step) % len(rings)]) if ring else ""
+
+
+class KeyPlacement(NamedTuple):
+    """The position of a key on a ring, and the range that contains it."""
+
+    position: int
+    range: int
+    owners: tuple[NodeId, ...]
+
+
+def place_key(layout: RingLayout, key: str) -> KeyPlacement | None:
+    """Return a key's position on the ring, the range that contains the key, and the owners of that
+    range.
+
+    Return None if the ring's hash function is unknown or if the ring has no ranges.
+    """
+    function = KEY_HASHES.get(layout.hash_function)
+    if function is None or not layout.ends:
+        return None
+    position = function.position(key.encode(errors="surrogateescape"))
+    index = range_at(layout, position)
+    return KeyPlacement(position, index, owners_of(layout, index))
+
+
+def range_bounds(layout: RingLayout, index: int) -> tuple[int, int]:
+    """Return the first and the last position of a range.
+
+    If the range wraps around the ring, the first position is greater than the last.
+    """
+    after = layout.ends[index - 1]
+    return layout.lowest if after == layout.highest else after + 1, layout.ends[index]
+
+
+def format_position(layout: RingLayout, position: int) -> str:
+    """Format a position on a ring in the system's own notation."""
+    return f"{position:0{layout.hex_digits}x}" if layout.hex_digits else str(position)
+
+
+def format_range(layout: RingLayout, index: int) -> str:
+    """Format the first and the last position of a range, such as "40000000-5fffffff" or "-9 to 5"."""
+    first, last = (format_position(layout, bound) for bound in range_bounds(layout, index))
+    return f"{first}-{last}" if layout.hex_digits else f"{first} to {last}"
+
+
+# --- groups ----------------------------------------------------------------------------------------
+
+
+def group_nodes(group: ObservedGroup) -> list[NodeId]:
+    """Return the nodes that report a group or are listed in the group, in natural sort order."""
+    names = {n for each in group.opinions for n in (*each.observers, *each.members, *each.down)}
+    return sorted(names, key=natural_order)
+
+
+def group_state(opinion: GroupOpinion, name: NodeId) -> str:
+    """Return "member", "down" or "absent" for a node in one view of a group."""
+    return "member" if name in opinion.members else "down" if name in opinion.down else "absent"
+
+
+def group_agreement_text(group: ObservedGroup) -> str:
+    same = len(group.opinions[0].observers)
+    total = sum(len(opinion.observers) for opinion in group.opinions)
+    if same == total:
+        return f"all {total} views agree" if total > 1 else "only one view"
+    return f"{same} of {total} views agree" if same > 1 else "all views differ"
+
+
+# --- named processes -------------------------------------------------------------------------------
+
+
+class ProcessList(NamedTuple):
+    """The named processes, with the duplicates first."""
+
+    processes: tuple[NamedProcess, ...]
+    duplicates: frozenset[tuple[str, str]]
+    """The (registry, name) pairs that have more than one process on running nodes."""
+    stale: frozenset[NodeId]
+    """The nodes that are down, but for which a registry still lists processes."""
+
+
+_PROCESS_LISTS: Final = Memo[ProcessList](4)
+
+
+def process_list(view: ClusterView, now: int) -> ProcessList:
+    judged, processes = agreement(view, now), view.observed.processes
+    down = frozenset(
+        name for name, node in view.nodes.items() if not node.connected and not serves(node, judged)
+    )
+    return _PROCESS_LISTS.get(processes, down, lambda: _process_list(processes, down))
+
+
+def _process_list(processes: tuple[NamedProcess, ...], down: frozenset[NodeId]) -> ProcessList:
+    instances: dict[tuple[str, str], set[tuple[NodeId, str]]] = {}
+    for each in processes:
+        if each.node not in down:
+            instances.setdefault((each.registry, each.name), set()).add((each.node, each.process))
+    duplicates = frozenset(key for key, running in instances.items() if len(running) > 1)
+    ordered = sorted(
+        processes,
+        key=lambda p: ((p.registry, p.name) not in duplicates, p.registry, len(p.name), p.name),
+    )
+    return ProcessList(tuple(ordered), duplicates, down.intersection(p.node for p in processes))
+
+
+# --- recovery stages -------------------------------------------------------------------------------
+
+
+def stage_progress(stage: RecoveryStage) -> str:
+    """Format a stage's progress, such as "12 of 25 processes".
+
+    Return an empty string if the stage has no counts.
+    """
+    if stage.total and stage.state == "running":
+        return f"{stage.done:,} of {stage.total:,} {stage.unit}".rstrip()
+    count = stage.total or stage.done
+    return f"{count:,} {_singular(stage.unit) if count == 1 else stage.unit}".rstrip() * bool(count)
+
+
+def _singular(unit: str) -> str:
+    if unit.endswith("ies"):
+        return f"{unit[:-3]}y"
+    return unit[:-2] if unit.endswith("sses") else unit.removesuffix("s")

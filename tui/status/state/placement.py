@@ -1,0 +1,174 @@
+"""The health of each partition, and the nodes that store a key."""
+
+from __future__ import annotations
+
+from binascii import crc_hqx
+from enum import IntEnum
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from cluster.membership.members import NodeId
+from cluster.snapshot import RingTable
+from cluster.store.ring import Ring, key_hash, partition_of
+from tui.status.state.agreement import Agreement
+from tui.status.state.coverage import serves, serving_members_by_side, side_with_most
+from tui.view.model import ClusterView, Memo
+
+
+class Health(IntEnum):
+    FULL = 0
+    DEGRADED = 1
+    """A replica is missing, but the partition has a quorum or its master."""
+    CRITICAL = 2
+    """The partition has fewer replicas up than a quorum, or no master."""
+
+
+class RingHealth(NamedTuple):
+    partitions: tuple[Health, ...]
+    quorum: int
+    """The number of replicas below which a partition without a master is critical."""
+    divided: int
+    """The number of partitions that have replicas on more than one side of a split."""
+
+
+_HEALTH: Final = Memo[RingHealth](32)
+
+
+def quorums(view: ClusterView) -> tuple[int, int]:
+    """Return the write and read quorums (W and R) that the nodes report, or zeros if no node
+    reports them.
+    """
+    reported = ((node.write_quorum, node.read_quorum) for node in view.nodes.values())
+    return next((pair for pair in reported if pair[0]), (0, 0))
+
+
+def ring_health(view: ClusterView, ring: RingTable, judged: Agreement) -> RingHealth:
+    """Rate the health of every partition by its available replicas, following the rules of
+    `tui.status.state.coverage`.
+    """
+    nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
+    if judged.parted and not ring.led:
+        groups = serving_members_by_side(ring, view.nodes, judged)
+    else:
+        groups = (frozenset(index for index, node in nodes if serves(node, judged)),)
+    filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
+    quorum = min(ring.replicas, quorums(view)[0] or ring.replicas // 2 + 1)
+
+    def compute_health() -> RingHealth:
+        partitions: list[Health] = []
+        divided = 0
+        for partition, owners in enumerate(ring.owners):
+            complete = [owner for owner in owners if (owner, partition) not in filling]
+            side = side_with_most(complete, groups)
+            up = sum(owner in side for owner in complete)
+            available = bool(owners) and owners[0] in side if ring.led else up >= quorum
+            missing = Health.DEGRADED if up < len(owners) else Health.FULL
+            partitions.append(missing if available else Health.CRITICAL)
+            divided += sum(not group.isdisjoint(owners) for group in groups) > 1
+        return RingHealth(tuple(partitions), quorum, divided)
+
+    return _HEALTH.get(ring, (groups, filling, quorum), compute_health)
+
+
+_OWNED: Final = Memo[dict[NodeId, frozenset[int]]](8)
+
+
+def partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
+    """Return the partitions that each member stores. The result is cached, so don't modify it."""
+    return _OWNED.get(ring, None, lambda: _collect(ring, None))
+
+
+def partitions_led(ring: RingTable) -> dict[NodeId, frozenset[int]]:
+    """Return the partitions of which each member is the first owner. The result is cached, so don't
+    modify it.
+    """
+    return _OWNED.get(ring, 1, lambda: _collect(ring, 1))
+
+
+def _collect(ring: RingTable, owners_max: int | None) -> dict[NodeId, frozenset[int]]:
+    owned: list[list[int]] = [[] for _ in ring.members]
+    for partition, owners in enumerate(ring.owners):
+        for owner in owners[:owners_max]:
+            owned[owner].append(partition)
+    return dict(zip(ring.members, map(frozenset, owned), strict=True))
+
+
+class MasterRange(NamedTuple):
+    """The partitions from `start` up to but excluding `end`, which have the same master or none."""
+
+    start: int
+    end: int
+    master: NodeId | None
+
+
+_RANGES: Final = Memo[list[MasterRange]](8)
+
+
+def master_ranges(ring: RingTable) -> list[MasterRange]:
+    """Return the ranges of consecutive partitions that have the same first owner. The result is
+    cached, so don't modify it.
+    """
+
+    def collect() -> list[MasterRange]:
+        ranges: list[MasterRange] = []
+        start = 0
+        for first, run in groupby(owners[:1] for owners in ring.owners):
+            end = start + len(list(run))
+            ranges.append(MasterRange(start, end, ring.members[first[0]] if first else None))
+            start = end
+        return ranges
+
+    return _RANGES.get(ring, None, collect)
+
+
+def slot_range(ring: RingTable, partition: int) -> str:
+    """Return the hash slots of a partition, such as "64-127"."""
+    size = ring.slots // ring.partitions
+    return f"{partition * size}-{partition * size + size - 1}"
+
+
+def hash_tag(key: str) -> str:
+    """Return the part of a key that Redis hashes: the first non-empty `{tag}`, else the whole key."""
+    tag, closed, _ = key.partition("{")[2].partition("}")
+    return tag if tag and closed else key
+
+
+class Location(NamedTuple):
+    """A partition and its replicas, with the key that was looked up, if any."""
+
+    partition: int
+    replicas: tuple[NodeId, ...]
+    """In order of preference. Where partitions have masters, the master is first."""
+    key: str = ""
+    hash: int = 0
+    slot: int | None = None
+    """The key's hash slot, in a cluster that has slots."""
+
+
+def locate_partition(ring: RingTable, partition: int) -> Location:
+    return Location(partition, tuple(ring.members[owner] for owner in ring.owners[partition]))
+
+
+def locate_key(ring: RingTable, key: str) -> Location:
+    """Compute where a key is stored, with the hash function of the cluster's own system."""
+    if ring.slots:
+        checksum = crc_hqx(hash_tag(key).encode(errors="replace"), 0)
+        slot = checksum % ring.slots
+        location = locate_partition(ring, slot * ring.partitions // ring.slots)
+        return location._replace(key=key, hash=checksum, slot=slot)
+    encoded = key.encode(errors="replace")
+    location = locate_partition(ring, partition_of(encoded, ring.partitions))
+    return location._replace(key=key, hash=key_hash(encoded))
+
+
+_RINGS: Final = Memo[Ring](4)
+
+
+def fallbacks(ring: RingTable, partition: int) -> tuple[NodeId, ...]:
+    """Return the members that don't own a partition, in the order in which they accept its hints."""
+
+    def convert() -> Ring:
+        owners = tuple(tuple(ring.members[owner] for owner in row) for row in ring.owners)
+        return Ring(ring.members, ring.partitions, ring.replicas, ring.digest, owners)
+
+    return _RINGS.get(ring, None, convert).ranking(partition)[len(ring.owners[partition]) :]

@@ -1,0 +1,1 @@
+"""Builds the stories of the Messages tab from the trace."""

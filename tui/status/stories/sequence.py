@@ -1,0 +1,406 @@
+"""Converts a story to the rows of a sequence diagram.
+
+A row is an arrow or a decision. An arrow between two nodes is one traced message. The client's two
+arrows are the start and the end of the operation, as its entry point reported them. A decision is
+a fact that one node reported, such as a quorum or a suspicion. Rows keep the story's causal order.
+Their times come from each node's own clock and are never adjusted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import ArchitectureName
+from cluster.facts import (
+    Fact,
+    FactId,
+    HintStored,
+    MemberChanged,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+    ProbeMissed,
+    ReadRepaired,
+    SiblingsKept,
+)
+from cluster.membership.members import Claim, MemberState, NodeId
+from tui.status.stories.message_terms import message_terms
+from tui.status.stories.story import LEARNERS_MAX, Arrow, Story
+from tui.view.format import counted, joined, latency
+from tui.view.message_rates import family_of
+from tui.view.model import ClusterView, Memo
+
+CLIENT: Final = NodeId("")
+"""The lane of the client. No node has this name."""
+
+RowShape = Literal["request", "reply", "decision", "note"]
+
+_FORWARDS: Final = ("forward", "relay")
+_RESULTS: Final = ("forwarded", "relayed")
+FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
+
+
+class SequenceRow(Struct, frozen=True):
+    """One step of a sequence diagram."""
+
+    fact: Fact
+    shape: RowShape
+    source: NodeId
+    target: NodeId
+    """The receiver of an arrow. For a decision or a note, it equals `source`."""
+    labels: tuple[str, ...]
+    """Variants of the label, longest first."""
+    role: str
+    topic: str
+    explanation: str
+    lost: bool = False
+
+    @property
+    def is_arrow(self) -> bool:
+        return self.shape in ("request", "reply")
+
+
+class SequenceDiagram(Struct, frozen=True):
+    rows: tuple[SequenceRow, ...]
+    roles: dict[NodeId, str]
+    """The part that each node plays, such as "coordinator". It includes replicas that were down."""
+    senders: frozenset[NodeId]
+    """The nodes that reported a step, and so were running."""
+
+
+_DIAGRAMS: Final = Memo[SequenceDiagram](32)
+
+
+def sequence_of(story: Story, view: ClusterView) -> SequenceDiagram:
+    """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster."""
+    node = view.nodes.get(story.about)
+    architecture = node.architecture if node is not None else "masterless"
+    polled = any(node.telling is not None for node in view.nodes.values())
+    return _DIAGRAMS.get(story, (architecture, polled), lambda: _build(story, architecture, polled))
+
+
+def _build(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:
+    if story.subject == "accusation":
+        rows, roles = tuple(_detection_rows(story, polled)), {}
+    else:
+        operation = _Operation(story, architecture)
+        rows, roles = tuple(operation.rows()), operation.roles()
+    return SequenceDiagram(rows, roles, frozenset(step.fact.node for step in story.steps))
+
+
+def has_client(story: Story) -> bool:
+    """Return whether the trace of an operation includes the client's request. It doesn't if the
+    request came through another node that did not trace it.
+    """
+    kinds = {arrow.kind for arrow in story.arrows}
+    return story.subject == "operation" and (
+        kinds.isdisjoint(_RESULTS) or not kinds.isdisjoint(_FORWARDS)
+    )
+
+
+def operation_labels(kind: str, key: str) -> tuple[str, ...]:
+    """Return a label such as "put cat" in several lengths, longest first."""
+    _, slash, last = key.rpartition("/")
+    return (f"{kind} {key}", *([f"{kind} …/{last}"] if slash else []), kind)
+
+
+def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
+    terms = message_terms(arrow.kind)
+    explanation = terms.explanation.format(source=fact.node, target=arrow.to)
+    if arrow.lost:
+        first = explanation.partition(". ")[0].removesuffix(".")
+        explanation = f"{first}. {arrow.to} never reported its arrival, so it is presumed lost."
+    role = FAMILY_ROLES[family_of(arrow.kind)]
+    if terms.reply and role == "accent":
+        role = "good"
+    shape = "reply" if terms.reply else "request"
+    labels = terms.labels
+    if isinstance(sent := fact.payload, MessageSent) and sent.kind == "pingreq" and sent.about:
+        labels = (f"ping-req: probe {sent.about} for me", *labels)
+    return SequenceRow(
+        fact, shape, fact.node, arrow.to, labels, role, terms.topic, explanation, arrow.lost
+    )
+
+
+def _annotation_row(
+    fact: Fact, shape: RowShape, labels: tuple[str, ...], role: str, topic: str, explanation: str
+) -> SequenceRow:
+    return SequenceRow(fact, shape, fact.node, fact.node, labels, role, topic, explanation)
+
+
+class _Operation:
+    """Builds the rows of a client operation or of a background exchange."""
+
+    def __init__(self, story: Story, architecture: ArchitectureName) -> None:
+        self._story = story
+        self._architecture = architecture
+        self._arrows = {arrow.sent: arrow for arrow in story.arrows}
+        self._has_client = has_client(story)
+        self._owners: tuple[NodeId, ...] = ()
+        self._hints: dict[NodeId, NodeId] = {}
+        self._coordinator = story.about
+        self._result: OperationFinished | None = None
+        for step in story.steps:
+            match step.fact.payload:
+                case OperationStarted(owners=owners):
+                    self._owners, self._coordinator = owners, step.fact.node
+                case MessageSent(kind=kind, to=to) if kind in _FORWARDS:
+                    if not self._arrows[step.id].lost:
+                        self._coordinator = to
+                case HintStored(target=target):
+                    self._hints[step.fact.node] = target
+                case OperationFinished() as result:
+                    self._result = self._result or result
+                case _:
+                    pass
+
+    def roles(self) -> dict[NodeId, str]:
+        if self._story.subject != "operation":
+            return {}
+        masterless = self._architecture == "masterless"
+        written = [arrow.to for arrow in self._story.arrows if arrow.kind == "replicawrite"]
+        roles = dict.fromkeys(written, "fallback" if masterless else "replica")
+        roles |= dict.fromkeys(self._owners, "replica")
+        roles |= dict.fromkeys(self._hints, "fallback")
+        roles[self._story.about] = "entry point"
+        succeeded = self._result is not None and self._result.outcome in ("ok", "absent")
+        if masterless or succeeded:
+            roles[self._coordinator] = "coordinator" if masterless else "master"
+        return roles
+
+    def rows(self) -> Iterator[SequenceRow]:
+        decided = False
+        for step in self._story.steps:
+            fact = step.fact
+            match fact.payload:
+                case OperationStarted() as request if fact.id == self._story.root:
+                    yield self._request(fact, request)
+                case MessageSent():
+                    yield self._message(fact, self._arrows[fact.id], decided=decided)
+                case OperationFinished() as result:
+                    if fact.node == self._coordinator:
+                        decided = True
+                        yield from self._untraced_replicas(fact, result)
+                        yield self._decision(fact, result)
+                    elif not decided and result.replicas:
+                        yield self._untraced(fact, result)
+                    if fact.node == self._story.about and self._has_client:
+                        yield self._response(fact, result)
+                case _:
+                    yield from self._notes(fact)
+
+    def _request(self, fact: Fact, request: OperationStarted) -> SequenceRow:
+        labels = operation_labels(request.kind, request.key)
+        placement = ""
+        if self._architecture == "masterless" and request.owners:
+            placement = (
+                f" The key hashes to partition {request.partition},"
+                f" which is stored on {joined(request.owners)}."
+            )
+        if not self._has_client:
+            text = f"{fact.node} receives a forwarded {request.kind} whose start was not traced."
+            return _annotation_row(fact, "note", labels, "muted", "Request", text + placement)
+        text = f"A client sends {labels[0]} to {fact.node}.{placement}"
+        return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
+
+    def _message(self, fact: Fact, arrow: Arrow, *, decided: bool) -> SequenceRow:
+        row = _message_row(fact, arrow)
+        if arrow.kind == "replicawrite" and arrow.to in self._hints:
+            absent = self._hints[arrow.to]
+            text = (
+                f"Replica {absent} is unavailable, so {fact.node} writes to the fallback {arrow.to}."
+                f" {arrow.to} stores the write as a hint and delivers it when {absent} returns."
+            )
+            labels = (f"write, as a hint for {absent}", f"hint for {absent}", "hint")
+            return replace(
+                row, labels=labels, role="warn", topic="Hinted handoff", explanation=text
+            )
+        if arrow.kind in _RESULTS and self._result is not None:
+            return replace(row, labels=(self._result.outcome, "res"), role=_role_of(self._result))
+        no_value = self._result is not None and self._result.outcome == "absent"
+        if arrow.kind == "replicavalue" and no_value and not arrow.lost:
+            text = f"{fact.node} responds to {arrow.to}. The read finds no value for the key."
+            return replace(row, labels=("key absent", "absent", "none"), explanation=text)
+        if arrow.kind == "replicawritten":
+            if fact.node in self._hints:
+                row = replace(row, labels=("hint stored", "ack"))
+            if decided and not arrow.lost:
+                text = (
+                    f"{fact.node} acknowledges the write after {arrow.to} has responded."
+                    " The client did not have to wait for this node."
+                )
+                return replace(row, role="muted", explanation=text)
+        return row
+
+    def _decision(self, fact: Fact, result: OperationFinished) -> SequenceRow:
+        count, nodes = len(result.replicas), joined(result.replicas)
+        if _role_of(result) == "bad":
+            text = (
+                f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”."
+                f" {counted(count, 'node')} confirmed it within {latency(result.took_us)}."
+            )
+            labels = (f"✕ {result.outcome}", "✕ failed")
+            return _annotation_row(fact, "decision", labels, "bad", "Failure", text)
+        verb = "responded to the read" if result.kind == "get" else "stored the write"
+        text = f"{nodes or fact.node} {verb}, so {fact.node} reports success."
+        senders = {step.fact.node for step in self._story.steps}
+        if not senders.issuperset(result.replicas):
+            text += " Some messages to the replicas were not traced."
+        if self._architecture != "masterless":
+            word = "read" if result.kind == "get" else "committed"
+            labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
+            return _annotation_row(fact, "decision", labels, "good", "Decision of the master", text)
+        if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
+            text += " Every replica responded. The other nodes were queried in case they store a hint for the key."
+            labels = (f"✓ all {counted(result.primaries, 'replica')} read", "✓ quorum")
+            return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
+        if result.primaries < count:
+            text += " A fallback counts in place of an unavailable replica, so a read might miss the newest write."
+            labels = (f"◇ sloppy quorum: {count}", "◇ quorum")
+            return _annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", text)
+        if fact.node in result.replicas:
+            text += " The coordinator's own replica counts towards the quorum and needs no message."
+        labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
+        return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
+
+    def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
+        """Yield a diagram note about replicas that are missing from the trace. These are replicas
+        that the master lists in its result, but to which no traced request was sent.
+        """
+        relays = (*_FORWARDS, *_RESULTS)
+        reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
+        missing = [name for name in result.replicas if name != fact.node and name not in reached]
+        if self._architecture == "masterless" or not missing:
+            return
+        text = (
+            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}."
+            f" The messages between {fact.node} and {joined(missing)} were not traced."
+        )
+        # A worker of the architecture `primary` stores the only copy of a key.
+        replicated = self._architecture != "primary" and result.kind != "get"
+        subject = "replication" if replicated else f"request to {joined(missing, 2)}"
+        labels = (f"{subject} not traced", "not traced")
+        yield _annotation_row(fact, "note", labels, "muted", "Untraced messages", text)
+
+    def _untraced(self, fact: Fact, result: OperationFinished) -> SequenceRow:
+        text = (
+            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}."
+            f" The messages of {self._coordinator} are missing, because nodes trace only a sample."
+        )
+        labels = ("replication not traced", "not traced")
+        return _annotation_row(fact, "note", labels, "muted", "Sampling", text)
+
+    def _response(self, fact: Fact, result: OperationFinished) -> SequenceRow:
+        took = latency(result.took_us)
+        text = f"{fact.node} returns “{result.outcome}” to the client after {took}."
+        if result.siblings > 1:
+            text += f" The key has {result.siblings} siblings, which were written concurrently."
+        labels = (f"{result.outcome}, {took}", result.outcome, result.outcome.split()[0])
+        return SequenceRow(
+            fact, "reply", fact.node, CLIENT, labels, _role_of(result), "Response", text
+        )
+
+    def _notes(self, fact: Fact) -> Iterator[SequenceRow]:
+        match fact.payload:
+            case HintStored(target=target) if fact.node == self._coordinator:
+                text = (
+                    f"{fact.node} stores a hint for {target} and delivers it when {target} returns."
+                )
+                labels = (f"hint kept for {target}", "hint kept")
+                yield _annotation_row(fact, "note", labels, "warn", "Hinted handoff", text)
+            case SiblingsKept(count=count):
+                text = (
+                    f"{fact.node} keeps {count} concurrent versions. A later write can merge them."
+                )
+                yield _annotation_row(
+                    fact, "note", (f"{count} siblings",), "warn", "Siblings", text
+                )
+            case ReadRepaired(replicas=replicas):
+                text = f"The read found stale data on {joined(replicas)}. {fact.node} sends the newest version."
+                yield _annotation_row(fact, "note", ("read repair",), "warn", "Read repair", text)
+            case _:
+                pass
+
+
+def _role_of(result: OperationFinished) -> str:
+    return "good" if result.outcome in ("ok", "absent") else "bad"
+
+
+def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
+    """Yield the rows of a sequence diagram that shows how a node's failure was detected.
+
+    The rows show the first missed probe, the messages, and the first and last node to report each
+    state.
+    """
+    arrows = {arrow.sent: arrow for arrow in story.arrows}
+    changes: dict[MemberState, list[Fact]] = {}
+    missed = [step for step in story.steps if isinstance(step.fact.payload, ProbeMissed)]
+    repeated: set[FactId] = {cause for step in missed[1:] for cause in step.causes}
+    for step in story.steps:
+        if isinstance(step.fact.payload, MemberChanged):
+            changes.setdefault(step.fact.payload.claim.state, []).append(step.fact)
+    for step in story.steps:
+        fact = step.fact
+        match fact.payload:
+            case MessageSent() if fact.id not in repeated:
+                yield _message_row(fact, arrows[fact.id])
+            case ProbeMissed(target=target, waited_us=waited) if step is missed[0]:
+                text = (
+                    f"{fact.node} got no response from {target} within {latency(waited)}."
+                    " One missed probe proves nothing, because a packet can be lost or late."
+                )
+                labels = (f"no ack in {latency(waited)}", "no ack")
+                yield _annotation_row(fact, "note", labels, "muted", "Missed probe", text)
+            case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
+                row = _first_change(fact, claim.name, claim.state)
+                yield _as_polled(row, [fact], claim) if polled else row
+            case MemberChanged(claim=claim) if fact is changes[claim.state][-1]:
+                row = _last_change(changes[claim.state], claim.name, claim.state)
+                if polled:
+                    row = _as_polled(
+                        replace(row, labels=row.labels[1:]), changes[claim.state], claim
+                    )
+                yield row
+            case _:
+                pass
+
+
+def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
+    """Return a diagram row with a note that its membership change was found by polling.
+
+    An external system doesn't report how or exactly when such a change happened.
+    """
+    text = (
+        f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}."
+        " The time is that of the poll that found the change."
+    )
+    return replace(row, explanation=text)
+
+
+def _first_change(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRow:
+    if state is MemberState.SUSPECT:
+        text = (
+            f"{fact.node} marks {subject} as suspect. {subject} remains a member,"
+            " and it can refute the suspicion until a timeout expires."
+        )
+        labels = (f"◐ {subject} is suspect", "◐ suspect")
+        return _annotation_row(fact, "decision", labels, "warn", "Suspicion", text)
+    text = f"{fact.node} declares {subject} dead. Every node reaches this state by its own timeout or through gossip."
+    return _annotation_row(
+        fact, "decision", (f"✕ {subject} is dead", "✕ dead"), "bad", "Declared dead", text
+    )
+
+
+def _last_change(changes: list[Fact], subject: NodeId, state: MemberState) -> SequenceRow:
+    last = changes[-1]
+    delay = latency(max(fact.at for fact in changes) - min(fact.at for fact in changes))
+    count = f"{len(changes)}{'+' if len(changes) >= LEARNERS_MAX else ''}"
+    nodes = joined([fact.node for fact in changes])
+    text = f"{nodes} marked {subject} as {state.word} within {delay} of each other."
+    labels = (f"{state.word} on {count} nodes, {delay} later", f"{state.word} on {count} nodes")
+    role = "warn" if state is MemberState.SUSPECT else "bad"
+    return _annotation_row(last, "note", labels, role, "Agreement", text)

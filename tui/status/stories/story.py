@@ -1,0 +1,673 @@
+"""Stories: the traced facts of one operation, one failure detection or one background exchange.
+
+An operation or an exchange consists of everything that follows from its first fact, by the causes
+that the nodes reported. An accusation consists of the reports that one member is silent, suspect or
+dead, within a short period. Facts are ordered by their hybrid logical clocks, not by wall clocks.
+
+Two things are inferred, and are labelled so. A message is presumed lost if no node reports its
+arrival within `LATE_US`. A gossip message is presumed to be caused by its sender's latest
+membership change.
+
+The last section describes stories and steps in words.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Set
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.facts import (
+    Fact,
+    FactId,
+    FaultHealed,
+    FaultInjected,
+    HintsDelivered,
+    HintStored,
+    MemberChanged,
+    MessageReceived,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+    ProbeMissed,
+    ReadRepaired,
+    SiblingsKept,
+    SuspicionConfirmed,
+    SuspicionRaised,
+    SuspicionRefuted,
+)
+from cluster.membership.members import MemberState, NodeId
+from tui.status.stories.message_terms import message_terms
+from tui.status.stories.trace_index import TraceIndex, accused
+from tui.status.text.event_log import fault_fact_text
+from tui.view.format import StatusLine, Tone, counted, duration, joined, latency, listed
+from tui.view.message_rates import family_of
+from tui.view.model import Memo
+
+LATE_US: Final = 400_000
+"""Microseconds after which a message with no reported arrival is presumed lost."""
+SETTLED_US: Final = 600_000
+"""Minimum age in microseconds at which a story can be selected automatically, so that all its facts
+have arrived.
+"""
+STEPS_MAX: Final = 72
+"""Maximum number of steps that a story keeps. Later steps are only counted."""
+LEARNERS_MAX: Final = 12
+"""Maximum number of nodes whose membership changes are included in the story of a failure
+detection.
+"""
+LULL_US: Final = 2_000_000
+"""Gap in microseconds after which further reports about a member start a new story."""
+EPISODE_US: Final = 6_000_000
+"""Maximum time in microseconds between the first fact of a failure detection and its other facts.
+"""
+BROWSABLE_MAX: Final = 40
+"""Number of recent operations that the user can page through."""
+COMPARED_MAX: Final = 12
+"""Number of recent operations that are compared when a story is selected automatically."""
+FRESH_US: Final = 9_000_000
+"""Microseconds for which a failure detection takes precedence over operations."""
+SLOT_US: Final = 5_000_000
+"""Microseconds for which the automatic selection keeps the same operation."""
+StoryKind = Literal["operation", "accusation", "exchange"]
+
+
+class StoryTopic(Struct, frozen=True):
+    """A filter for traces. It selects either the operations on one key, or the failure detections
+    of one node.
+    """
+
+    subject: StoryKind
+    name: str
+
+    @property
+    def written(self) -> str:
+        return self.name if self.subject == "operation" else f"failures of {self.name}"
+
+
+class StoryStep(Struct, frozen=True):
+    """One event in a trace, with the steps that caused it."""
+
+    fact: Fact
+    causes: tuple[FactId, ...]
+    """IDs of the steps in the same story that caused this step."""
+    inferred: bool = False
+    """Whether the cause was inferred, and not reported by the node."""
+
+    @property
+    def id(self) -> FactId:
+        return self.fact.id
+
+    @property
+    def order(self) -> tuple[int, NodeId, int]:
+        """Sort key that puts causes before effects, regardless of the wall clocks."""
+        return self.fact.hlc, self.fact.node, self.fact.seq
+
+
+_STEPS: Final = Memo[dict[FactId, StoryStep]](32)
+"""The steps of recently drawn stories, by identifier."""
+
+
+class Arrow(Struct, frozen=True):
+    """A message in a trace, drawn as an arrow."""
+
+    sent: FactId
+    to: NodeId
+    kind: str
+    received: FactId | None = None
+    lost: bool = False
+    """Whether the message is presumed lost. A message that is neither received nor lost is in flight."""
+
+
+class Story(Struct, frozen=True):
+    """The trace of one operation, failure detection or background exchange, with its events in
+    causal order.
+    """
+
+    subject: StoryKind
+    root: FactId
+    about: NodeId
+    """The node where an operation or an exchange starts, or the accused member."""
+    key: str
+    steps: tuple[StoryStep, ...]
+    arrows: tuple[Arrow, ...]
+    more: int = 0
+    """Number of steps that were omitted because they exceed `STEPS_MAX`."""
+
+    @property
+    def began(self) -> int:
+        """Start time, by the clock of the first step's node."""
+        return self.steps[0].fact.at
+
+    @property
+    def lanes(self) -> tuple[NodeId, ...]:
+        """The participating nodes, in order of appearance."""
+        names = dict.fromkeys(step.fact.node for step in self.steps)
+        names |= dict.fromkeys(arrow.to for arrow in self.arrows)
+        names |= dict.fromkeys(name for _, name in self.unseen_copies)
+        return tuple(names)
+
+    @property
+    def unseen_copies(self) -> tuple[tuple[StoryStep, NodeId], ...]:
+        """The replicas that confirmed a write although the trace has no message for them. Each
+        entry is the step that reports the confirmation, and the replica's name.
+        """
+        seen = {step.fact.node for step in self.steps} | {arrow.to for arrow in self.arrows}
+        return tuple(
+            (step, name)
+            for step in self.steps
+            if isinstance(end := step.fact.payload, OperationFinished) and end.kind != "get"
+            for name in end.replicas
+            if name not in seen
+        )
+
+    def step(self, name: FactId | None) -> StoryStep | None:
+        steps = _STEPS.get(self.steps, None, lambda: {step.id: step for step in self.steps})
+        return steps.get(name) if name is not None else None
+
+    def path(self, name: FactId) -> frozenset[FactId]:
+        """Return the IDs of a step and of all its direct and indirect causes and effects."""
+        return frozenset(self.before(name) | self.after(name))
+
+    def before(self, name: FactId) -> set[FactId]:
+        """Return the IDs of a step and of all its direct and indirect causes."""
+        causes = {step.id: step.causes for step in self.steps}
+        return _closure(name, causes)
+
+    def after(self, name: FactId) -> set[FactId]:
+        """Return the IDs of a step and of all its direct and indirect effects."""
+        effects: dict[FactId, list[FactId]] = {}
+        for step in self.steps:
+            for cause in step.causes:
+                effects.setdefault(cause, []).append(step.id)
+        return _closure(name, effects)
+
+
+def _closure(
+    start: FactId, links: dict[FactId, tuple[FactId, ...]] | dict[FactId, list[FactId]]
+) -> set[FactId]:
+    visited = {start}
+    pending = [start]
+    while pending:
+        for other in links.get(pending.pop(), ()):
+            if other not in visited:
+                visited.add(other)
+                pending.append(other)
+    return visited
+
+
+# --- building a story ----------------------------------------------------------------------------
+
+
+def build_story(index: TraceIndex, root: Fact, now: int) -> Story:
+    """Build the trace of the operation, failure detection or background exchange that starts with
+    the event `root`.
+    """
+    match root.payload:
+        case OperationStarted(key=key):
+            facts = _collect_effects(index, root)
+            return _assemble_story("operation", root, root.node, key, facts, index, now)
+        case MessageSent():
+            return _assemble_story(
+                "exchange", root, root.node, "", _collect_effects(index, root), index, now
+            )
+        case payload:
+            about = accused(payload) or root.node
+            facts = _detection_facts(index, about, root)
+            return _assemble_story("accusation", root, about, "", facts, index, now)
+
+
+_MESSAGE_FACTS: Final = (MessageSent, MessageReceived)
+
+
+def _collect_effects(index: TraceIndex, root: Fact) -> list[Fact]:
+    """Return an event and all events that it caused, directly or indirectly. The search is breadth
+    first, so that the size limit drops only the later effects.
+    """
+    facts = {root.id: root}
+    pending = deque([root])
+    while pending and len(facts) < 4 * STEPS_MAX:
+        for effect in index.effects(pending.popleft()):
+            if effect.id not in facts:
+                facts[effect.id] = effect
+                pending.append(effect)
+    return list(facts.values())
+
+
+def _detection_facts(index: TraceIndex, about: NodeId, root: Fact) -> list[Fact]:
+    """Return the missed probes and each node's membership changes for one failure detection.
+
+    Indirect probes are included only for the first node that missed a probe, to keep the diagram
+    readable.
+    """
+    reports = _accusations(index, about, root)
+    first: dict[tuple[NodeId, str], Fact] = {}
+    for fact in reports:
+        match fact.payload:
+            case MemberChanged(claim=claim):
+                first.setdefault((fact.node, claim.state.word), fact)
+            case ProbeMissed():
+                first.setdefault((fact.node, "missed"), fact)
+            case SuspicionRaised(accuser=accuser) if accuser == fact.node:
+                first.setdefault((fact.node, "accused"), fact)
+            case _:
+                pass
+    reporters = dict.fromkeys(node for node, _ in first)
+    kept = list(reporters)[:LEARNERS_MAX]
+    facts = {fact.id: fact for (node, _), fact in first.items() if node in kept}
+    facts = facts or {fact.id: fact for fact in reports[:STEPS_MAX]}
+    first_miss = next((f for f in facts.values() if isinstance(f.payload, ProbeMissed)), None)
+    for fact in list(facts.values()):
+        for cause in index.causes(fact):
+            if isinstance(cause.payload, MessageReceived):
+                facts.update((related.id, related) for related in (cause, *index.causes(cause)))
+            elif isinstance(cause.payload, MessageSent):
+                facts[cause.id] = cause
+    for effect in index.effects(first_miss) if first_miss is not None else ():
+        if isinstance(effect.payload, MessageSent):
+            probes = _collect_effects(index, effect)
+            facts.update((f.id, f) for f in probes if isinstance(f.payload, _MESSAGE_FACTS))
+    return list(facts.values())
+
+
+def _accusations(index: TraceIndex, about: NodeId, root: Fact) -> list[Fact]:
+    """Return the events in which peers report a node as unresponsive, suspect or dead, oldest
+    first. Only events from the same failure as `root` are included.
+    """
+    reports = [
+        fact
+        for fact in index.accusations()
+        if abs(fact.at - root.at) <= EPISODE_US and accused(fact.payload) == about
+    ]
+    reports.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
+    position = next((i for i, fact in enumerate(reports) if fact.hlc >= root.hlc), 0)
+    while position > 0 and reports[position].at - reports[position - 1].at <= LULL_US:
+        position -= 1
+    return reports[position:]
+
+
+def _assemble_story(
+    subject: StoryKind,
+    root: Fact,
+    about: NodeId,
+    key: str,
+    facts: list[Fact],
+    index: TraceIndex,
+    now: int,
+) -> Story:
+    facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
+    kept = facts[:STEPS_MAX]
+    names = {fact.id for fact in kept}
+    steps: list[StoryStep] = []
+    arrows: list[Arrow] = []
+    learned: dict[tuple[NodeId, NodeId, MemberState], Fact] = {}
+    for fact in kept:
+        causes = tuple(c.id for c in index.causes(fact) if c.id in names)
+        inferred = False
+        match fact.payload:
+            case MemberChanged(claim=claim):
+                learned[fact.node, claim.name, claim.state] = fact
+            case MessageSent(to=to, kind=kind):
+                arrival = next(
+                    (e for e in index.effects(fact) if isinstance(e.payload, MessageReceived)), None
+                )
+                received = arrival.id if arrival is not None and arrival.id in names else None
+                lost = arrival is None and now - fact.at > LATE_US
+                arrows.append(Arrow(fact.id, to, kind, received, lost))
+                if not causes and subject == "accusation":
+                    known = [f for (node, _, _), f in learned.items() if node == fact.node]
+                    causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
+            case _:
+                pass
+        steps.append(StoryStep(fact, causes, inferred))
+    return Story(subject, root.id, about, key, tuple(steps), tuple(arrows), len(facts) - len(kept))
+
+
+# --- selecting a story ---------------------------------------------------------------------------
+
+
+def topic_of(story: Story) -> StoryTopic:
+    operation = story.subject == "operation"
+    return StoryTopic(story.subject, story.key if operation else story.about)
+
+
+def story_roots(
+    index: TraceIndex, now: int, count: int = BROWSABLE_MAX, only: StoryTopic | None = None
+) -> list[Fact]:
+    """Return the first event of each of the latest traces up to `now`, newest first.
+
+    A forwarded operation belongs to the trace of the node that received the client's request.
+    """
+    roots: list[Fact] = []
+    for fact in index.operations():
+        if len(roots) >= count:
+            break
+        if fact.at <= now and _is_about(fact, only) and not any(index.causes(fact)):
+            roots.append(fact)
+    accusations: dict[NodeId, Fact] = {}
+    for fact in index.accusations():
+        subject = accused(fact.payload)
+        earliest = accusations.get(subject) if subject is not None else None
+        if (
+            subject is not None
+            and fact.at <= now
+            and (earliest is None or earliest.at - fact.at <= LULL_US)
+        ):
+            accusations[subject] = fact
+    roots += [fact for subject, fact in accusations.items()
+              if only is None or only == StoryTopic("accusation", subject)]  # fmt: skip
+    roots.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq), reverse=True)
+    return roots
+
+
+def _is_about(fact: Fact, only: StoryTopic | None) -> bool:
+    if only is None:
+        return True
+    payload = fact.payload
+    return (
+        only.subject == "operation"
+        and isinstance(payload, OperationStarted)
+        and payload.key == only.name
+    )
+
+
+def default_story(index: TraceIndex, now: int) -> Story | None:
+    """Select the trace to show by default: a recent failure detection if there is one, otherwise a
+    recent operation.
+
+    The selected operation stays the same for `SLOT_US`.
+    """
+    detections = story_roots(index, now - SETTLED_US, 0)
+    if detections and now - detections[0].at < FRESH_US:
+        return build_story(index, detections[0], now)
+    slot = now // SLOT_US * SLOT_US - SETTLED_US
+    roots = story_roots(index, slot, COMPARED_MAX)
+    if not roots:  # The trace has only just started, so use its oldest story.
+        roots = story_roots(index, now - SETTLED_US)[-1:]
+    stories = [build_story(index, fact, now) for fact in roots]
+    return max(
+        stories, key=lambda story: (_display_priority(story), story.steps[0].order), default=None
+    )
+
+
+def _display_priority(story: Story) -> int:
+    """Return a trace's display priority. Writes that missed a replica rank highest, followed by
+    other writes, reads and failure detections.
+    """
+    if story.subject == "accusation":
+        return 0
+    kinds = {type(step.fact.payload) for step in story.steps}
+    lost = any(arrow.lost for arrow in story.arrows)
+    if HintStored in kinds or lost:
+        return 4
+    ended = any(
+        isinstance(s.fact.payload, OperationFinished) and s.fact.payload.kind != "get"
+        for s in story.steps
+    )
+    copied = any(arrow.kind == "replicawritten" for arrow in story.arrows)
+    return 3 if ended and copied else 2 if ended and story.arrows else 1
+
+
+GOSSIP: Final = ("gossip", "pushpull", "hello")
+
+
+class SideMessage(Struct, frozen=True):
+    """A gossip message that was sent during a traced operation but is unrelated to it."""
+
+    sent: Fact
+    to: NodeId
+    received: Fact | None
+    lost: bool
+
+
+SIDE_MESSAGES_MAX: Final = 60
+"""Maximum number of unrelated gossip messages to draw, so that they don't obscure the story."""
+
+
+def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[SideMessage]:
+    """Return the gossip messages that the nodes of a trace exchanged while that trace was in
+    progress.
+    """
+    drawn = {step.id for step in story.steps}
+    messages: list[SideMessage] = []
+    for fact in index.between(story.began, max(step.fact.at for step in story.steps)):
+        if len(messages) >= SIDE_MESSAGES_MAX:
+            break
+        if fact.id in drawn or fact.node not in story.lanes:
+            continue
+        match fact.payload:
+            case MessageSent(to=to, kind=kind) if kind in GOSSIP and to in story.lanes:
+                arrival = next(
+                    (e for e in index.effects(fact) if isinstance(e.payload, MessageReceived)), None
+                )
+                lost = arrival is None and now - fact.at > LATE_US
+                messages.append(SideMessage(fact, to, arrival, lost))
+            case _:
+                pass
+    return messages
+
+
+# --- descriptions --------------------------------------------------------------------------------
+
+_ON_ARRIVAL: Final = {
+    "replicawrite": "stores",
+    "replicaread": "reads",
+    "forward": "coordinates",
+    "relay": "decides",
+    "pingreq": "probes indirectly",
+    "nack": "gets a nack",
+}
+"""The label for a node's action when a message arrives, by message kind."""
+
+
+def _message_name(kind: str) -> str:
+    return message_terms(kind).labels[0]
+
+
+def step_label(fact: Fact) -> str:
+    """Return the text to draw next to a step in a trace diagram. The text is empty if the step's
+    symbol is enough.
+    """
+    match fact.payload:
+        case OperationStarted(kind=kind, key=key):
+            return f"{kind} {key}"
+        case OperationFinished(outcome=outcome, took_us=took):
+            return f"{outcome} after {latency(took)}"
+        case MessageReceived(kind=kind):
+            return _ON_ARRIVAL.get(kind, "")
+        case HintStored(target=target):
+            return f"hint for {target}"
+        case HintsDelivered(target=target, delivered=delivered):
+            return f"{counted(delivered, 'hint')} to {target}"
+        case SiblingsKept(count=count):
+            return f"{count} siblings"
+        case ReadRepaired(replicas=replicas):
+            return f"repairs {listed(replicas)}"
+        case FaultInjected() | FaultHealed():
+            return fault_fact_text(fact.payload)
+        case _:
+            return _membership_label(fact)
+
+
+def _membership_label(fact: Fact) -> str:
+    match fact.payload:
+        case ProbeMissed(target=target):
+            return f"{target} silent"
+        case SuspicionRaised(subject=subject, accuser=accuser):
+            return f"suspects {subject}" if accuser == fact.node else ""
+        case SuspicionConfirmed(accuser=accuser, confirmations=count):
+            return f"{accuser} confirms" if accuser else counted(count, "confirmation")
+        case SuspicionRefuted():
+            return "refutes"
+        case MemberChanged(claim=claim):
+            return f"{claim.name} {claim.state.word}"
+        case _:
+            return ""
+
+
+def describe_step(step: StoryStep, story: Story) -> str:
+    """Describe a step in one sentence, without its time."""
+    fact = step.fact
+    match fact.payload:
+        case MessageSent(to=to, kind=kind, key=key, about=about):
+            parts = (_message_name(kind), key, f"about {about}" if about else "")
+            return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_delivery_text(step, story)}"
+        case MessageReceived(sender=sender, kind=kind):
+            return f"{fact.node} receives “{_message_name(kind)}” from {sender}"
+        case OperationStarted(kind=kind, key=key, owners=owners):
+            return f"{fact.node} receives {kind} {key}; replicas: {listed(owners)}"
+        case OperationFinished(outcome=outcome, replicas=replicas, took_us=took):
+            confirmation = f", confirmed by {joined(replicas)}" if replicas else ""
+            return f"{fact.node} returns {outcome} after {latency(took)}{confirmation}"
+        case ProbeMissed(target=target, waited_us=waited, asked=asked):
+            others = f" and asks {joined(asked)} to probe it" if asked else ""
+            return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
+        case MemberChanged(claim=claim, teller=teller):
+            source = f", as reported by {teller}" if teller not in (fact.node, "") else ""
+            return f"{fact.node} marks {claim.name} as {claim.state.word}{source}"
+        case SuspicionRaised(subject=subject, accuser=accuser, evidence=evidence):
+            reason = "refused a connection" if evidence == "refused" else "is silent"
+            return f"{fact.node} suspects {subject}, which {reason} (reported by {accuser})"
+        case HintStored(target=target):
+            return f"{fact.node} stores a hint for {target}"
+        case _:
+            return f"{fact.node}: {step_label(fact)}"
+
+
+def _delivery_text(step: StoryStep, story: Story) -> str:
+    arrow = next((a for a in story.arrows if a.sent == step.id), None)
+    if arrow is None or (not arrow.lost and arrow.received is None):
+        return "in flight"
+    if arrow.lost:
+        return "presumed lost (inferred)"
+    arrival = story.step(arrow.received)
+    took = arrival.fact.at - step.fact.at if arrival is not None else 0
+    return f"arrived after {latency(max(0, took))}"
+
+
+def operation_kind(story: Story) -> str:
+    """Return the kind of a traced operation, such as "put" or "get", or an empty string if the
+    trace is not an operation.
+    """
+    root = story.step(story.root)
+    request = root.fact.payload if root is not None else None
+    return request.kind if isinstance(request, OperationStarted) else ""
+
+
+def operation_result(story: Story) -> OperationFinished | None:
+    """Return the result of a traced operation, as reported by the node that received the request.
+    Return None if there is no result yet.
+    """
+    payloads = (step.fact.payload for step in story.steps if step.fact.node == story.about)
+    return next((payload for payload in payloads if isinstance(payload, OperationFinished)), None)
+
+
+def reported_states(story: Story) -> set[MemberState]:
+    """Return the states that peers reported for the suspected node during a failure detection."""
+    payloads = (step.fact.payload for step in story.steps)
+    claims = (payload.claim for payload in payloads if isinstance(payload, MemberChanged))
+    return {claim.state for claim in claims if claim.name == story.about}
+
+
+def title(story: Story) -> str:
+    """Return the title of a trace, such as "put cat"."""
+    match story.subject:
+        case "accusation":
+            is_dead = MemberState.DEAD in reported_states(story)
+            return f"{'failure' if is_dead else 'suspicion'} of {story.about}"
+        case "exchange":
+            return message_terms(story.arrows[0].kind).topic.lower()
+        case "operation":
+            return f"{operation_kind(story) or 'operation'} {story.key}"
+
+
+def summarize_story(story: Story) -> StatusLine:
+    """Summarize a trace in one line."""
+    match story.subject:
+        case "accusation":
+            return _summarize_accusation(story)
+        case "exchange":
+            return _summarize_exchange(story)
+        case "operation":
+            return _summarize_operation(story)
+
+
+def _summarize_exchange(story: Story) -> StatusLine:
+    lost = sum(arrow.lost for arrow in story.arrows)
+    text = (
+        f"{title(story).capitalize()} from {story.about} to {story.arrows[0].to}:"
+        f" {counted(len(story.arrows), 'traced message')}{f', {lost} presumed lost' if lost else ''}."
+    )
+    return StatusLine(text, "warn" if lost else "plain", text)
+
+
+def _summarize_operation(story: Story) -> StatusLine:
+    result, kind = operation_result(story), operation_kind(story)
+    clauses: list[str] = []
+    tone: Tone = "plain"
+    if result is None:
+        outcome = "has no result yet"
+    elif result.outcome in ("ok", "absent"):
+        tone = "good"
+        verb = "succeeded" if result.outcome == "ok" else "found no value"
+        outcome = f"{verb} in {latency(result.took_us)}"
+        if result.replicas:
+            action = "responded" if kind == "get" else "stored it"
+            clauses.append(f"{joined(result.replicas)} {action}")
+    else:
+        tone, outcome = "bad", f"ended as “{result.outcome}” after {latency(result.took_us)}"
+    if lost := list(dict.fromkeys(arrow.to for arrow in story.arrows if arrow.lost)):
+        tone = "warn" if tone == "good" else tone
+        clauses.append(f"{joined(lost)} didn't respond")
+    for step in story.steps:
+        if isinstance(step.fact.payload, HintStored):
+            clauses.append(f"{step.fact.node} keeps a hint for {step.fact.payload.target}")
+            break
+    text = f"{title(story)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
+    brief = f"{kind} {outcome}{f': {clauses[-1]}' if clauses else ''}."
+    return StatusLine(text, tone, brief)
+
+
+def _summarize_accusation(story: Story) -> StatusLine:
+    about = story.about
+    observers: dict[MemberState, dict[NodeId, int]] = {}
+    for step in story.steps:
+        payload = step.fact.payload
+        if isinstance(payload, MemberChanged) and payload.claim.name == about:
+            observers.setdefault(payload.claim.state, {}).setdefault(step.fact.node, step.fact.at)
+    missed = next((s.fact for s in story.steps if isinstance(s.fact.payload, ProbeMissed)), None)
+    parts = [f"{about} missed a probe from {missed.node}."] if missed is not None else []
+    tone: Tone = "bad" if MemberState.DEAD in observers else "warn"
+    state = MemberState.DEAD if MemberState.DEAD in observers else MemberState.SUSPECT
+    if times := observers.get(state):
+        span = max(times.values()) - story.began
+        # Without the suspicion, the story lacks the start of the detection.
+        complete = span > 0 and MemberState.SUSPECT in observers
+        within = f" within {duration(span)}" if complete else ""
+        least = "At least " if len(times) >= LEARNERS_MAX else ""
+        parts.append(
+            f"{least}{counted(len(times), 'node')} marked {about} as {state.word}{within}."
+        )
+    parts = parts or [f"{about} was suspected."]
+    return StatusLine(" ".join(parts), tone, parts[-1])
+
+
+def message_counts_text(story: Story) -> str:
+    """Format the number of messages of each kind in a trace, such as "write 2   ack 2"."""
+    totals = Counter(_message_name(arrow.kind) for arrow in story.arrows)
+    return "   ".join(f"{name} {count}" for name, count in totals.items())
+
+
+def hidden_messages_text(index: TraceIndex, story: Story, also: Set[FactId] = frozenset()) -> str:
+    """Describe the unrelated messages that a trace diagram omits, with a count for each category.
+    Messages in `also` are not counted.
+    """
+    drawn = {step.id for step in story.steps} | also
+    last = max(step.fact.at for step in story.steps)
+    totals: Counter[str] = Counter()
+    for fact in index.between(story.began, last):
+        if isinstance(fact.payload, MessageSent):
+            totals[family_of(fact.payload.kind)] += fact.id not in drawn
+    return "  ".join(f"{family} {count}" for family, count in sorted(totals.items()) if count)

@@ -1,0 +1,126 @@
+"""Builds the story list of the Messages tab: the user's operations, the latest failure and
+background traffic.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from cluster.facts import Fact, MessageSent, OperationStarted
+from cluster.membership.members import MemberState
+from tui.status.stories.sequence import operation_labels
+from tui.status.stories.story import SETTLED_US, Story, build_story, operation_kind, reported_states
+from tui.status.stories.story_playback import KeptStories, best_operation, in_split
+from tui.status.stories.trace_index import TraceIndex
+
+YOURS: Final = "YOURS"
+SPLIT: Final = "THE SPLIT"
+BACKGROUND: Final = "BACKGROUND"
+
+_EXCHANGES: Final = {
+    "ping": ("a probe", "gossip"),
+    "gossip": ("gossip", "gossip"),
+    "pushpull": ("a push-pull", "gossip"),
+    "herald": ("a heartbeat", "gossip"),
+    "treeroots": ("anti-entropy", "muted"),
+    "fetch": ("a transfer", "muted"),
+    "roomask": ("a room call", "good"),
+}
+"""The label and the role of a background exchange, by the kind of its first message."""
+
+
+class StoryEntry(NamedTuple):
+    id: str
+    group: str
+    labels: tuple[str, ...]
+    """Variants of the label, longest first."""
+    role: str
+    story: Story | None = None
+    """None for background traffic, whose latest example is found when the entry is opened."""
+
+
+def story_entries(
+    index: TraceIndex, kept: KeptStories, now: int, current: Story | None
+) -> list[StoryEntry]:
+    """Return the entries of the list of traces in display order.
+
+    The entry for `current` stays in the list even after its events have left the trace buffer.
+    """
+    entries = [
+        StoryEntry(_own_id(story), YOURS, operation_labels(operation_kind(story), story.key), "accent", story)
+        for story in kept.yours
+        if story.began <= now
+    ]  # fmt: skip
+    accused = current is not None and current.subject == "accusation"
+    detection = current if accused else kept.detection
+    if detection is not None and detection.began <= now:
+        group = SPLIT if in_split(detection, kept) else _detection_group(detection)
+        entries.append(StoryEntry("detection", group, ("detection",), "gossip", detection))
+        same_node = kept.detection is not None and kept.detection.about == detection.about
+        if same_node and kept.first_hint is not None and kept.first_hint.began <= now:
+            entries.append(StoryEntry("hint", group, ("first hint",), "warn", kept.first_hint))
+    current_id = entry_id(current, kept) if current is not None else ""
+    background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
+    for name, (label, role) in background.items():
+        if name == current_id or next(_roots(index, kept, name, now), None) is not None:
+            entries.append(StoryEntry(name, BACKGROUND, (label,), role))
+    return entries
+
+
+def entry_id(story: Story, kept: KeptStories) -> str:
+    """Return the ID of the list entry under which a trace appears."""
+    match story.subject:
+        case "accusation":
+            return "detection"
+        case "exchange":
+            first = story.steps[0].fact.payload
+            return first.kind if isinstance(first, MessageSent) else ""
+        case "operation":
+            if any(_own_id(own) == _own_id(story) for own in kept.yours):
+                return _own_id(story)
+            if kept.first_hint is not None and kept.first_hint.root == story.root:
+                return "hint"
+            return "read" if operation_kind(story) == "get" else "write"
+
+
+def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int) -> Story | None:
+    """Return the trace to show when the user selects a list entry. Return None if the trace buffer
+    no longer has a matching trace.
+    """
+    if entry.story is not None:
+        return entry.story
+    roots = _roots(index, kept, entry.id, now)
+    if entry.id not in _EXCHANGES:
+        return best_operation(index, roots, now)
+    root = next(roots, None)
+    return build_story(index, root, now) if root is not None else None
+
+
+def _detection_group(story: Story) -> str:
+    is_dead = MemberState.DEAD in reported_states(story)
+    return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {story.about}"
+
+
+def _own_id(story: Story) -> str:
+    return f"{operation_kind(story)} {story.key}"
+
+
+def _roots(index: TraceIndex, kept: KeptStories, name: str, now: int) -> Iterator[Fact]:
+    """Find the completed traces of one kind of background traffic. Yield the first event of each
+    trace, newest first.
+    """
+    if name in _EXCHANGES:
+        facts = index.openers(name)
+    else:
+        own = {(operation_kind(story), story.key) for story in kept.yours}
+        first_hint = kept.first_hint.root if kept.first_hint is not None else None
+        facts = (
+            fact
+            for fact in index.operations()
+            if isinstance(request := fact.payload, OperationStarted)
+            and (request.kind == "get") == (name == "read")
+            and (request.kind, request.key) not in own
+            and fact.id != first_hint
+        )
+    return (fact for fact in facts if fact.at <= now - SETTLED_US and not fact.causes)

@@ -1,0 +1,354 @@
+"""Chooses the story that plays in slow motion, and keeps the stories that the user might open later.
+
+The trace covers only a few seconds, which is less than a person needs to read one story. The
+dashboard therefore passes `KeptStories` from frame to frame through `refresh_stories`. A caller
+without that state, such as an export, starts from `NO_STORIES` and gets a story that depends only
+on the view and the time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
+from cluster.membership.members import MemberState
+from cluster.outbox import format_key
+from tui.status.state.agreement import is_live
+from tui.status.stories.sequence import has_client, sequence_of
+from tui.status.stories.story import (
+    EPISODE_US,
+    FRESH_US,
+    SETTLED_US,
+    Story,
+    StoryTopic,
+    accused,
+    build_story,
+    operation_kind,
+    reported_states,
+    story_roots,
+)
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.model import ClusterView, Memo
+
+ROW_US: Final = 600_000
+"""Microseconds for which each row is highlighted during playback."""
+PLAY_US: Final = 7_200_000
+"""Minimum time in microseconds for which a story is shown, including the pause after its last row.
+"""
+REFRESH_US: Final = 200_000
+"""Microseconds between searches of the trace, unless new facts are expected."""
+CANDIDATES_MAX: Final = 24
+"""Number of recent operations among which the most instructive one is chosen."""
+USER_STORIES_MAX: Final = 4
+RECENT_US: Final = 2_500_000
+"""Length in microseconds of the newest part of the trace, which is searched first because unpacking
+the whole trace delays a frame.
+"""
+_AFTER_CHANGE_US: Final = SETTLED_US + 900_000
+"""Microseconds after a fault or a membership change by which the affected operations have been
+reported.
+"""
+
+
+class KeptStories(Struct, frozen=True):
+    """The saved traces and the playback state that the dashboard carries from one frame to the
+    next.
+    """
+
+    at: int = 0
+    """When the trace was last searched. Zero if it never was."""
+    key: str = ""
+    """The followed key at that time."""
+    yours: tuple[Story, ...] = ()
+    """The latest operation of each kind on the keys that the user has followed, oldest first."""
+    detection: Story | None = None
+    """The detection of the latest failure."""
+    first_hint: Story | None = None
+    """The first traced write that left a hint for the node of `detection`."""
+    playing: Story | None = None
+    playing_since: int = 0
+    speed: float = 1.0
+    """Cluster seconds per real second. A fast simulation plays its stories no faster than a real cluster."""
+    facts: int = 0
+    """The number of facts in the view that was last searched."""
+    split_at: int = 0
+    """The start of the network split that caused `detection`. Zero if it had another cause."""
+
+
+NO_STORIES: Final = KeptStories()
+_FROM_SCRATCH: Final = Memo[KeptStories](8)
+_BEST: Final = Memo[Story](8)
+
+
+def refresh_stories(
+    kept: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
+) -> KeptStories:
+    """Return the saved traces, updated to `now`. `key` is the key that the user follows, or an
+    empty string.
+    """
+    if speed is not None and speed != kept.speed:
+        kept = replace(kept, speed=speed)
+    recent = key == kept.key and 0 <= now - kept.at < REFRESH_US * min(1.0, kept.speed)
+    # Facts can arrive while the clock is stopped, as in a paused simulation.
+    awaited = view.facts != kept.facts and (bool(key) or kept.playing is None)
+    if kept.at and recent and not awaited:
+        return kept
+    if not kept.at:
+        memo_key = (now // REFRESH_US, key, kept.speed)
+        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _search(kept, view, now, key))  # fmt: skip
+    return _search(kept, view, now, key)
+
+
+def rows_played(kept: KeptStories, now: int) -> int:
+    """Return how many diagram rows the playback has reached. The number keeps growing after the
+    last row.
+    """
+    return int(max(0, now - kept.playing_since) / (ROW_US * kept.speed)) + 1
+
+
+def is_current(story: Story, view: ClusterView) -> bool:
+    """Return whether a trace still reflects the cluster's state.
+
+    A trace is outdated once a fault, a membership change or a completed recovery has followed its
+    start. For the trace of a failure detection, marking a node as suspect or dead doesn't count as
+    such a change.
+    """
+    own = ("suspect", "dead") if story.subject == "accusation" else ()
+    changes = [mark.at for mark in view.marks if mark.kind not in own]
+    changes += [incident.ended for incident in view.incidents]
+    return max(changes, default=0) <= story.began
+
+
+def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
+    """Return whether a trace shows a false alarm: a node was suspected, but no live node suspects
+    it any more.
+    """
+    if reported_states(story) != {MemberState.SUSPECT}:
+        return False
+    beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
+    states = {belief.state for belief in beliefs if belief is not None}
+    return states == {MemberState.ALIVE}
+
+
+def in_split(story: Story, kept: KeptStories) -> bool:
+    """Return whether a trace shows a failure detection that the latest network split caused."""
+    return story.subject == "accusation" and 0 < kept.split_at <= story.began
+
+
+def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
+    yours = kept.yours
+    if key:
+        searched = min(kept.at, now) - RECENT_US if key == kept.key else 0
+        yours = _user_stories(yours, TraceIndex(view.trace, searched), now, key)
+    detection, first_hint = _failure_stories(kept, view, now)
+    playing, since = _next_playing(kept, yours, view, now, key)
+    split_at = _split_start(view, detection, now) if detection is not None else 0
+    return KeptStories(
+        now, key, yours, detection, first_hint, playing, since, kept.speed, view.facts, split_at
+    )
+
+
+def _split_start(view: ClusterView, detection: Story, now: int) -> int:
+    """Return the start time of the network split that was in effect when a failure detection began.
+    Return 0 if the network was not split then.
+    """
+    for incident in reversed(view.incidents):
+        if incident.fault == "partition":
+            end = incident.stage("back").began or incident.ended or now
+            if incident.began <= detection.began <= end:
+                return incident.began
+    return 0
+
+
+def _more_complete(old: Story | None, new: Story) -> Story:
+    """Choose between a saved trace and a newly built one.
+
+    The new trace is normally returned. The old trace is kept if both start with the same event and
+    the new one is identical or shorter.
+    """
+    if old is None or old.root != new.root:
+        return new
+    return old if len(new.steps) < len(old.steps) or new == old else new
+
+
+def _user_stories(
+    stories: tuple[Story, ...], index: TraceIndex, now: int, key: str
+) -> tuple[Story, ...]:
+    latest = {(operation_kind(story), story.key): story for story in stories}
+    topic = StoryTopic("operation", format_key(key.encode(errors="replace")))
+    for root in reversed(story_roots(index, now, USER_STORIES_MAX, topic)):
+        story = build_story(index, root, now)
+        slot = operation_kind(story), story.key
+        old = latest.get(slot)
+        if has_client(story) and (old is None or old.began <= story.began):
+            latest[slot] = _more_complete(old, story)
+    return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
+
+
+def _failure_stories(
+    kept: KeptStories, view: ClusterView, now: int
+) -> tuple[Story | None, Story | None]:
+    detection, first_hint = kept.detection, kept.first_hint
+    accused_at = next(
+        (mark.at for mark in reversed(view.marks) if mark.kind in ("suspect", "dead")), None
+    )
+    # Only a sample of the writes is traced, so the first hint can appear seconds after the failure.
+    search_us = FRESH_US if first_hint is None else RECENT_US
+    if accused_at is None or (kept.at and kept.at - accused_at > search_us and now >= kept.at):
+        return detection, first_hint
+    index = TraceIndex(view.trace)
+    roots = story_roots(index, now, 0)
+    if (
+        detection is not None
+        and _split_start(view, detection, now)
+        and not any(detection.began < m.at and m.kind in ("fault", "heal") for m in view.marks)
+    ):
+        # Every node is accused in a split. The first story stays, so that it can be read.
+        roots = [root for root in roots if accused(root.payload) == detection.about]
+    for root in roots[:1]:
+        story = build_story(index, root, now)
+        if (
+            detection is not None
+            and story.about == detection.about
+            and 0 < story.began - detection.began < EPISODE_US
+            and not any(m.kind == "fault" and detection.began < m.at <= root.at for m in view.marks)
+        ):
+            break  # The trace has dropped the start of the same failure.
+        if detection is None or story.root != detection.root:
+            first_hint = None
+        detection = _more_complete(detection, story)
+    if detection is not None and first_hint is None:
+        first_hint = _first_hint(index, detection, now)
+    return detection, first_hint
+
+
+def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
+    hints = (
+        fact
+        for fact in index.between(detection.began, now - SETTLED_US)
+        if isinstance(fact.payload, HintStored) and fact.payload.target == detection.about
+    )
+    for fact in hints:
+        while causes := index.causes(fact):
+            fact = causes[0]
+        if isinstance(fact.payload, OperationStarted):
+            return build_story(index, fact, now)
+    return None
+
+
+def _next_playing(
+    kept: KeptStories, yours: tuple[Story, ...], view: ClusterView, now: int, key: str
+) -> tuple[Story | None, int]:
+    """Return the trace to replay and the start time of its playback.
+
+    A trace from before the latest fault or membership change is replaced, because it would
+    contradict the other panels.
+    """
+    changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
+    playing, since = kept.playing, kept.playing_since
+    running = playing is not None and since <= now < since + _play_time(playing, view) * kept.speed
+    shown_key = format_key(key.encode(errors="replace"))
+    own = [story for story in yours if story.key == shown_key and changed_at <= story.began <= now]
+    if own:
+        known = {story.root for story in kept.yours}
+        current = next((s for s in own if playing is not None and s.root == playing.root), None)
+        if current is not None and running and own[-1].root in known:
+            return current, since
+        if own[-1].root not in known or current is None:
+            return own[-1], now if kept.at else now - (now - own[-1].began) % PLAY_US
+        return own[(own.index(current) + 1) % len(own)], now
+    outdated = playing is None or (
+        playing.began < changed_at and since < changed_at + _AFTER_CHANGE_US
+    )
+    if running and not outdated:
+        return playing, since
+    since = now if kept.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
+    earliest, latest = max(changed_at, since - RECENT_US), since - SETTLED_US
+    index = TraceIndex(view.trace, earliest)
+    recent = (fact for fact in index.operations() if earliest <= fact.at <= latest)
+    story = best_operation(index, recent, now)
+    return story or _any_story(TraceIndex(view.trace), since, changed_at, now), since
+
+
+def _play_time(story: Story, view: ClusterView) -> int:
+    """Return how long a trace is shown, in microseconds.
+
+    Background exchanges have no minimum time, so that a client operation soon replaces them.
+    """
+    shortest = 0 if story.subject == "exchange" else PLAY_US
+    return max(shortest, (len(sequence_of(story, view).rows) + 2) * ROW_US)
+
+
+def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
+    """Return a fallback trace to replay: an older operation, a failure detection or a probe, in
+    that order of preference.
+    """
+    until = start - SETTLED_US
+    since = max(changed_at, until - FRESH_US)
+    operations = (fact for fact in index.operations() if since <= fact.at <= until)
+    if (story := best_operation(index, operations, now)) is not None:
+        return story
+    for root in story_roots(index, now - SETTLED_US, 0)[:1]:
+        if now - root.at < FRESH_US:
+            return build_story(index, root, now)
+    probes = (f for kind in ("ping", "herald") for f in index.openers(kind) if f.at <= until)
+    stories = (build_story(index, root, now) for root in islice(probes, CANDIDATES_MAX))
+    story = max(stories, key=lambda story: len(story.arrows), default=None)
+    if story is None and start < now:  # Nothing had been traced when this period began.
+        return _any_story(index, now, changed_at, now)
+    return story
+
+
+def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
+    """Choose the best operation to show as an example, and return its trace. Only the first few
+    operations in `starts` are considered.
+    """
+    roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
+    if not roots:
+        return None
+    return _BEST.of(roots, None, lambda: _best_story(index, roots, now))
+
+
+def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
+    """Return the trace with the highest score. In a tie, the first one is chosen. To save time,
+    traces that can't win are never built.
+    """
+    bounds = [(_score_bound(index, root), -position) for position, root in enumerate(roots)]
+    built: dict[tuple[tuple[bool, ...], int], Story] = {}
+    for bound, order in sorted(bounds, reverse=True):
+        if built and (bound, order) < max(built):
+            break
+        story = build_story(index, roots[-order], now)
+        built[_score(story), order] = story
+    return built[max(built)]
+
+
+def _score_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+    """Return an upper bound on the score of an operation's trace."""
+    start = root.payload
+    if not isinstance(start, OperationStarted):
+        return (True,) * 5
+    hinted = any(isinstance(fact.payload, HintStored) for fact in index.of_key(start.key))
+    return True, not start.key.startswith("room/"), start.kind != "get", hinted, True
+
+
+def _score(story: Story) -> tuple[bool, ...]:
+    """Score how instructive an operation's trace is. Complete client writes rank highest,
+    especially those that stored a hint.
+    """
+    payloads = [step.fact.payload for step in story.steps]
+    starts = sum(isinstance(payload, OperationStarted) for payload in payloads)
+    ends = sum(isinstance(payload, OperationFinished) for payload in payloads)
+    forwarded = any(arrow.kind in ("forward", "relay") and not arrow.lost for arrow in story.arrows)
+    return (
+        has_client(story) and ends == starts > forwarded,
+        not story.key.startswith("room/"),
+        operation_kind(story) != "get",
+        any(isinstance(payload, HintStored) for payload in payloads),
+        forwarded,
+    )

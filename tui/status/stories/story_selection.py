@@ -1,0 +1,342 @@
+"""The user's selection on the Messages tab, and the shortcuts and clicks that change it.
+
+Selecting a story or a step pins the story, so that newer traffic doesn't replace it. The selection
+contains the whole story, because the trace keeps only the last few seconds.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.facts import Fact, FactId
+from tui.names import Action
+from tui.status.stories.sequence import SequenceDiagram, sequence_of
+from tui.status.stories.story import (
+    FRESH_US,
+    SETTLED_US,
+    Story,
+    StoryTopic,
+    build_story,
+    default_story,
+    story_roots,
+    topic_of,
+)
+from tui.status.stories.story_list import entry_id, open_entry, story_entries
+from tui.status.stories.story_playback import NO_STORIES, KeptStories, is_refuted, refresh_stories
+from tui.status.stories.trace_index import TraceIndex
+from tui.view.model import ClusterView
+
+ONLY_MAX: Final = 40
+"""Number of stories about one key or node that the user can page through."""
+STORY_TARGET: Final = "story/"
+"""Prefix of the click target of an entry in the story list."""
+ROW_TARGET: Final = "step/"
+"""Prefix of the click target of a row in the sequence diagram."""
+
+
+class StorySelection(Struct, frozen=True):
+    """The state of the Messages tab."""
+
+    story: Story | None = None
+    """The pinned story. If it is None, the tab shows the most relevant recent story."""
+    step: FactId | None = None
+    """The selected step."""
+    only: StoryTopic | None = None
+    """The key or node to which the stories are restricted."""
+    gossip: bool = False
+    """Whether the true-scale diagram also shows unrelated gossip from the same period."""
+    turned: bool = False
+    """Whether time runs down in the true-scale diagram, with one row for each moment."""
+    zoom: int = 0
+    """Zoom level of the true-scale diagram. Level 0 shows the whole story."""
+    true_scale: bool = False
+    """Whether the true-scale diagram replaces the sequence diagram."""
+    row: int = 0
+    """The selected row of the sequence diagram, because one step can have two rows."""
+    kept: KeptStories = NO_STORIES
+    pictured: Story | None = None
+    """The story that the cluster diagram shows in place of the playing story."""
+
+
+EMPTY_SELECTION = StorySelection()
+ZOOMS: Final = 3
+"""Number of zoom levels."""
+ZOOM: Final = 3
+"""Factor by which each zoom level reduces the number of steps."""
+ZOOM_LEAST: Final = 5
+"""Minimum number of steps in a zoomed diagram."""
+
+
+def keep_stories(
+    look: StorySelection, view: ClusterView, now: int, followed_key: str, speed: float | None = None
+) -> StorySelection:
+    """Update the saved traces. The dashboard calls this before it draws a frame.
+
+    `speed` is the speed of a simulation, and None keeps the previous value.
+    """
+    kept = refresh_stories(look.kept, view, now, followed_key, speed)
+    return look if kept is look.kept else replace(look, kept=kept)
+
+
+def after_story_key(
+    look: StorySelection, action: Action, view: ClusterView, now: int
+) -> StorySelection | None:
+    """Apply a keyboard shortcut to the Messages tab, and return the new selection. Return None if
+    the tab doesn't handle the shortcut.
+    """
+    match action:
+        case "next_node" | "previous_node":
+            move = select_adjacent_step if look.true_scale else _select_adjacent_row
+            return move(view, now, look, 1 if action == "next_node" else -1)
+        case "right" | "left":
+            move = select_causal_step if look.true_scale else _select_adjacent_entry
+            return move(view, now, look, 1 if action == "right" else -1)
+        case "older" | "newer":
+            return select_adjacent_story(view, now, look, 1 if action == "newer" else -1)
+        case "only":
+            return toggle_story_filter(view, now, look)
+        case "zoom" if look.true_scale:
+            zoomed = zoom_in(view, now, look)
+            return replace(zoomed, true_scale=zoomed.zoom > 0)
+        case "zoom":
+            return replace(pin_story(view, now, look), true_scale=True)
+        case "gossip":
+            return replace(look, gossip=not (look.gossip and look.true_scale), true_scale=True)
+        case "turn":
+            return replace(look, turned=not (look.turned and look.true_scale), true_scale=True)
+        case "back":
+            return undo_selection(look)
+        case _:
+            return None
+
+
+def after_story_click(
+    look: StorySelection, target: str, view: ClusterView
+) -> StorySelection | None:
+    """Apply a mouse click to the Messages tab, and return the new selection. Return None if the
+    click was not on a trace or a step.
+    """
+    now = max(view.at, look.kept.at)
+    if target.startswith(ROW_TARGET):
+        story = displayed_story(view, now, look)
+        row = int(target.removeprefix(ROW_TARGET))
+        return look if story is None else _select_row(view, look, story, row)
+    if not target.startswith(STORY_TARGET):
+        return None
+    index, kept = TraceIndex(view.trace), _kept(view, now, look)
+    for entry in story_entries(index, kept, now, look.story):
+        if STORY_TARGET + entry.id == target and (story := open_entry(index, kept, entry, now)):
+            return replace(look, story=story, step=None, only=None)
+    return look
+
+
+def selected_row(diagram: SequenceDiagram, look: StorySelection) -> int | None:
+    """Return the index of the selected row, or None if the selected step has no row."""
+    rows = [index for index, row in enumerate(diagram.rows) if row.fact.id == look.step]
+    return look.row if look.row in rows else next(iter(rows), None)
+
+
+def _select_row(
+    view: ClusterView, selection: StorySelection, story: Story, row: int
+) -> StorySelection:
+    rows = sequence_of(story, view).rows
+    if not rows:
+        return replace(selection, story=story)
+    row %= len(rows)
+    return replace(selection, story=story, step=rows[row].fact.id, row=row)
+
+
+def _select_adjacent_row(
+    view: ClusterView, now: int, selection: StorySelection, step: int
+) -> StorySelection:
+    story = displayed_story(view, now, selection)
+    if story is None:
+        return selection
+    row = selected_row(sequence_of(story, view), selection)
+    return _select_row(view, selection, story, min(0, step) if row is None else row + step)
+
+
+def _select_adjacent_entry(
+    view: ClusterView, now: int, selection: StorySelection, step: int
+) -> StorySelection:
+    """Open the next or previous entry in the list of traces. If a filter is active, move through
+    the matching traces instead.
+    """
+    if selection.only is not None:
+        return select_adjacent_story(view, now, selection, step)
+    index, kept, current = (
+        TraceIndex(view.trace),
+        _kept(view, now, selection),
+        displayed_story(view, now, selection),
+    )
+    entries = story_entries(index, kept, now, current)
+    ids = [entry.id for entry in entries]
+    current_id = entry_id(current, kept) if current is not None else ""
+    position = ids.index(current_id) if current_id in ids else -1 if step > 0 else 0
+    for distance in range(1, len(entries) + 1):
+        entry = entries[(position + step * distance) % len(entries)]
+        if (story := open_entry(index, kept, entry, now)) is not None:
+            return replace(selection, story=story, step=None)
+    return selection
+
+
+def undo_selection(look: StorySelection) -> StorySelection | None:
+    """Go back one level in the Messages tab, and return the new selection.
+
+    Successive calls close the time-scaled diagram, unpin the trace, and clear the filter. Return
+    None if there is nothing to undo.
+    """
+    if look.true_scale:
+        return replace(look, true_scale=False, zoom=0)
+    if look.story is not None or look.step is not None:
+        return replace(look, story=None, step=None, row=0)
+    return replace(look, only=None, zoom=0) if look.only or look.zoom else None
+
+
+def toggle_story_filter(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+    """Switch the trace filter on or off. The filter shows only traces about the same key or node as
+    the displayed trace.
+    """
+    if look.only is not None:
+        return replace(look, only=None)
+    story = displayed_story(view, now, look)
+    if story is None or story.subject == "exchange":
+        return look
+    return replace(look, only=topic_of(story))
+
+
+def zoom_in(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+    """Pin the displayed trace and zoom in on the selected step. After the last zoom level, zoom
+    out.
+    """
+    story = displayed_story(view, now, look)
+    if story is None:
+        return look
+    zoom = (look.zoom + 1) % ZOOMS
+    if len(story.steps) // ZOOM**zoom < ZOOM_LEAST and zoom > 1:
+        zoom = 0
+    step = look.step or (story.steps[0].id if zoom else None)
+    return replace(look, story=story, step=step, zoom=zoom)
+
+
+def visible_step_range(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]:
+    """Return the range of a trace's steps that is visible at the current zoom level. If `most` is
+    nonzero, the range has at most that many steps.
+    """
+    count = len(story.steps)
+    wanted = max(ZOOM_LEAST, count // ZOOM**look.zoom) if look.zoom else count
+    wanted = min(wanted, count, most or count)
+    names = [step.id for step in story.steps]
+    position = names.index(look.step) if look.step is not None and look.step in names else 0
+    first = min(max(0, position - wanted // 2), count - wanted)
+    return first, first + wanted
+
+
+def displayed_story(view: ClusterView, now: int, look: StorySelection) -> Story | None:
+    """Return the trace to draw. A pinned trace is extended with the events that have arrived since
+    it was selected.
+    """
+    index = TraceIndex(view.trace)
+    story = look.story
+    if story is None or story.began > now:
+        if look.only is not None:
+            return _latest(index, _kept(view, now, look), now, look.only)
+        return _most_relevant(view, _kept(view, now, look), now) or default_story(index, now)
+    root = index.fact(story.root)
+    if root is None:
+        return story
+    rebuilt = build_story(index, root, now)
+    # The trace drops its oldest facts, so the pinned story can be the more complete one.
+    return rebuilt if len(rebuilt.steps) >= len(story.steps) and rebuilt != story else story
+
+
+def _kept(view: ClusterView, now: int, selection: StorySelection) -> KeptStories:
+    return refresh_stories(selection.kept, view, now, selection.kept.key)
+
+
+def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | None:
+    """Return the trace of the user's last operation or of a recent failure, whichever is newer.
+
+    If there is neither, return the trace that is being replayed.
+    """
+    stories = [story for story in kept.yours if story.began <= now]
+    detection = kept.detection
+    if detection and 0 <= now - detection.began < FRESH_US and not is_refuted(detection, view, now):
+        stories.append(detection)
+    return max(stories, key=lambda story: story.began, default=kept.playing)
+
+
+def pin_story(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+    """Return a selection in which the displayed trace is pinned, so that newer traffic doesn't
+    replace it.
+    """
+    return replace(look, story=displayed_story(view, now, look))
+
+
+def select_adjacent_step(
+    view: ClusterView, now: int, look: StorySelection, step: int
+) -> StorySelection:
+    """Select the next (1) or previous (-1) step in the time-scaled diagram of a trace. The
+    selection wraps around at the ends.
+    """
+    story = displayed_story(view, now, look)
+    if story is None:
+        return look
+    names = [story_step.id for story_step in story.steps]
+    if look.step is not None and look.step in names:
+        position = (names.index(look.step) + step) % len(names)
+    else:
+        position = 0 if step > 0 else -1
+    return replace(look, story=story, step=names[position])
+
+
+def select_causal_step(
+    view: ClusterView, now: int, look: StorySelection, step: int
+) -> StorySelection:
+    """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
+    story = displayed_story(view, now, look)
+    current = story.step(look.step) if story is not None else None
+    if story is None or current is None:
+        return select_adjacent_step(view, now, look, step)
+    if step > 0:
+        links = [story_step.id for story_step in story.steps if current.id in story_step.causes]
+    else:
+        known = {story_step.id for story_step in story.steps}
+        links = [cause for cause in current.causes if cause in known][-1:]
+    return replace(look, story=story, step=links[0] if links else current.id)
+
+
+def select_adjacent_story(
+    view: ClusterView, now: int, look: StorySelection, step: int
+) -> StorySelection:
+    """Select the trace that began after (1) or before (-1) the displayed trace."""
+    index = TraceIndex(view.trace)
+    story = displayed_story(view, now, look)
+    roots = _filtered_roots(index, now, look.only)[::-1]
+    if not roots:
+        return look
+    names = [fact.id for fact in roots]
+    if story is None:
+        position = len(roots) - 1
+    elif story.root in names:
+        position = names.index(story.root) + step
+    else:
+        position = sum(root.at < story.began for root in roots) + min(0, step)
+    root = roots[min(max(0, position), len(roots) - 1)]
+    return replace(look, story=build_story(index, root, now), step=None)
+
+
+def _filtered_roots(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
+    """Return the first event of each trace that matches the filter, newest first."""
+    return story_roots(index, now) if only is None else story_roots(index, now, ONLY_MAX, only)
+
+
+def _latest(index: TraceIndex, kept: KeptStories, now: int, only: StoryTopic) -> Story | None:
+    """Return the latest complete trace that matches the filter."""
+    if roots := _filtered_roots(index, now - SETTLED_US, only):
+        return build_story(index, roots[0], now)
+    stories = (*reversed(kept.yours), kept.detection)
+    return next((s for s in stories if s and s.began <= now and topic_of(s) == only), None)

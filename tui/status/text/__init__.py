@@ -1,0 +1,1 @@
+"""Describes events, incidents and findings in sentences."""

@@ -1,0 +1,252 @@
+"""Shared event log messages, and the lines that summarize many facts.
+
+`tui.fold.fold` builds the lines for single facts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.analysis.member_views import find_successors
+from cluster.facts import FaultHealed, FaultInjected
+from cluster.faults import FAULTS, FaultKind
+from cluster.membership.members import MemberState, NodeId, natural_order
+from cluster.snapshot import RingTable
+from cluster.streams.pipeline import Way
+from tui.status.state.legacy_findings import fault_amounts
+from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
+from tui.view.model import Burst, BurstKind, RoomsRecovery, Upkeep
+
+WAYS: Final[dict[Way, str]] = {
+    "unbounded": "unbounded queues",
+    "shed": "load shedding",
+    "demand": "backpressure",
+}
+"""The ways in which a pipeline handles overload."""
+
+
+def disk_cause(refusal: str) -> str:
+    """Extract the cause from a disk write error. The advice in the error is dropped, because it
+    applies only to a single node.
+    """
+    cause, _, rest = refusal.partition(": ")
+    return rest if cause.startswith("mdb_") else cause  # Omit the name of the LMDB function.
+
+
+def belief_text(name: NodeId, state: MemberState) -> str:
+    """Describe a member's state, such as "n4 is suspect" or "n4 has left"."""
+    return f"{name} has left" if state is MemberState.LEFT else f"{name} is {state.word}"
+
+
+# --- faults ----------------------------------------------------------------------------------------
+
+
+def fault_fact_text(payload: FaultInjected | FaultHealed) -> str:
+    """Describe a fault or its end in a few words, such as "n4 killed" or "n4 healed"."""
+    if isinstance(payload, FaultHealed):
+        if payload.kind == "partition":
+            return "network healed"
+        participle = FAULTS[payload.kind].ended
+        return f"{payload.subject} {participle}" if payload.subject else participle
+    return fault_text(payload.kind, payload.subject, payload.peers)
+
+
+def fault_text(kind: FaultKind, subject: NodeId, peers: tuple[NodeId, ...]) -> str:
+    """Describe a fault in a few words, such as "n4 killed" or "n1 cut off from n2"."""
+    if kind == "partition":
+        return "network split"  # The fact names only one node of the subject's side.
+    to = f" from {listed(peers)}" if peers and kind != "isolate" else ""
+    return f"{subject} {FAULTS[kind].done}{to}"
+
+
+_FAULT_SENTENCES: Final[dict[FaultKind, str]] = {
+    "kill": "{node} was killed",
+    "start": "{node} was started",
+    "pause": "{node} was paused",
+    "resume": "{node} was resumed",
+    "cut": "{node} was cut off from {peers}",
+    "isolate": "{node} was isolated",
+    "heal": "The network was healed",
+    "delay": "{node}'s packets are being delayed",
+    "wipe": "{node}'s data directory was wiped",
+    "join": "{node} is joining",
+    "leave": "{node} is leaving",
+    "undrain": "{node} may own partitions again",
+    "rot": "Records on {node}'s disk were corrupted",
+}
+_FAULT_END_SENTENCES: Final[dict[FaultKind, str]] = {
+    "kill": "{node} was restarted",
+    "pause": "{node} was resumed",
+    "isolate": "{node}'s links were healed",
+    "partition": "The links to {peers} were healed",
+}
+
+
+def fault_sentence(payload: FaultInjected | FaultHealed) -> str:
+    """Describe a fault or its end in a whole sentence, such as "n4 was killed"."""
+    node, peers = payload.subject, joined(payload.peers) or "the other nodes"
+    if isinstance(payload, FaultInjected):
+        template = _FAULT_SENTENCES.get(payload.kind, f"{{node}} {FAULTS[payload.kind].done}")
+    else:
+        default = f"{{node}} was {FAULTS[payload.kind].ended}" if node else "The network was healed"
+        template = _FAULT_END_SENTENCES.get(payload.kind, default)
+    return template.format(node=node or "The cluster", peers=peers)
+
+
+def own_fault_text(payload: FaultInjected) -> str:
+    """Describe a fault that was injected into the node's own transport."""
+    peers = joined(payload.peers) or "all nodes"
+    amounts = [(peer or "everyone", amount) for peer, amount in fault_amounts(payload)]
+    match payload.kind:
+        case "loss":
+            shares = [f"{percent} % with {peer}" for peer, percent in amounts]
+            return (
+                f"loses packets: {', '.join(shares)}" if shares else f"loses packets with {peers}"
+            )
+        case "delay":
+            late = [f"{ms} ms to {peer}" for peer, ms in amounts]
+            return f"delays packets: {', '.join(late)}" if late else f"delays packets to {peers}"
+        case _:
+            return f"is cut off from {peers}"
+
+
+# --- membership disagreements and changes ----------------------------------------------------------
+
+CUT_OFF: Final = " cut off"
+"""Suffix of the label for a disagreement about an isolated node."""
+SPLIT: Final = "the cluster is split"
+
+
+def clock_text(whose: str, ahead_us: int) -> Phrase:
+    """Describe a clock offset, such as "n3's clock is 30 days ahead"."""
+    if not ahead_us:
+        return Phrase(f"{whose} clock is correct again", "good")
+    direction = "ahead" if ahead_us > 0 else "behind"
+    return Phrase(f"{whose} clock is {duration(abs(ahead_us))} {direction}", "warn")
+
+
+def cut_off_text(names: Sequence[NodeId]) -> str:
+    return f"{listed(list(names))} {'is' if len(names) == 1 else 'are'}{CUT_OFF}"
+
+
+def joins_text(names: Sequence[NodeId]) -> str:
+    return f"{listed(list(names))} {'joins' if len(names) == 1 else 'join'}"
+
+
+def slots_phrase(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
+    """Describe a change in a node's table of masters and replicas."""
+    if successors := find_successors(before, after):
+        clauses = [
+            f"took over the slots of {old}" if new == node else f"saw {new} take over from {old}"
+            for old, new in sorted(successors.items())
+        ]
+        return Phrase(", ".join(clauses), "good")
+    added = sorted(_replica_pairs(after) - _replica_pairs(before)) if before is not None else []
+    if len(added) != 1:
+        return Phrase("updated its slot table")
+    replica, master = added[0]
+    action = "became" if replica == node else f"saw {replica} become"
+    return Phrase(f"{action} a replica of {master}")
+
+
+def _replica_pairs(table: RingTable) -> set[tuple[NodeId, NodeId]]:
+    """Return each replica together with its master."""
+    return {
+        (table.members[replica], table.members[master])
+        for master, *replicas in filter(None, table.owners)
+        for replica in replicas
+    }
+
+
+# --- summaries of many facts -----------------------------------------------------------------------
+
+
+def upkeep_text(upkeep: Upkeep) -> str:
+    """Summarize the maintenance work or the disk errors of one or more nodes."""
+    alone = len(upkeep.nodes) == 1
+    nodes = "" if alone else joined(sorted(upkeep.nodes, key=natural_order))
+    match upkeep.kind:
+        case "equal":
+            equal = counted(upkeep.amount, "partition")
+            return f"{nodes} ran anti-entropy {upkeep.count} times: {equal} in sync".lstrip()
+        case "dropped":
+            keys = counted(upkeep.amount, "key")
+            return f"{nodes} deleted {keys} of partitions that moved".lstrip()
+        case "refused":
+            # The advice in the reason applies to one node's disk only.
+            reason = upkeep.why if alone else disk_cause(upkeep.why)
+            return f"{nodes} failed to store {counted(upkeep.amount, 'write')}: {reason}".lstrip()
+
+
+_BURST_TONES: Final[dict[BurstKind, Tone]] = {
+    "opened": "good",
+    "closed": "plain",
+    "crashed": "bad",
+    "restarted": "good",
+    "failed": "bad",
+    "won": "good",
+    "lost": "plain",
+    "fenced": "warn",
+    "moved": "plain",
+    "stayed": "warn",
+    "died": "good",
+    "escalated": "bad",
+}
+
+
+def burst_phrase(burst: Burst) -> Phrase:
+    """Return one log line that summarizes a series of similar room events on one node."""
+    rooms, others = counted(burst.count, "room"), joined(burst.others)
+    holds = "holds" if len(burst.others) == 1 else "hold"
+    worst = latency(burst.worst_us)
+    first, several = "".join(burst.rooms[:1]), len(burst.rooms) > 1
+    crashes = counted(burst.count, "crash", "crashes")
+    texts: dict[BurstKind, str] = {
+        "opened": f"opened {rooms}",
+        "closed": f"closed {rooms}",
+        "crashed": f"reported {crashes} of {first}{' and other rooms' if several else ''}",
+        "restarted": f"restarted {rooms} after crashes, each within {worst}"
+        if several
+        else f"restarted {first} {burst.count} times",
+        "escalated": f"reported {burst.count} supervisors that restarted all their rooms or failed",
+        "failed": f"stopped restarting {rooms} that kept crashing",
+        "won": f"merged {rooms} that also ran on {others}",
+        "lost": f"stopped duplicates of {rooms} after a merge on {others}",
+        "fenced": f"is fenced off from {rooms}: {others} {holds} newer tokens",
+        "moved": f"moved {rooms} to {others}: at most {worst} of downtime",
+        "stayed": f"failed to move {rooms} to {others}",
+        "died": f"took over {rooms} from dead nodes",
+    }
+    return Phrase(texts[burst.kind], _BURST_TONES[burst.kind])
+
+
+def recovery_times(recovery: RoomsRecovery) -> str:
+    """Describe the median time that a dead node's rooms took to restart. If the slowest room took
+    much longer, its time is added.
+    """
+    return "".join(_recovery_times(recovery))
+
+
+def _recovery_times(recovery: RoomsRecovery) -> tuple[str, str]:
+    """Return the typical time, and a remark about the slowest room if it took much longer."""
+    median, worst = duration(recovery.p50_us), duration(recovery.worst_us)
+    if recovery.worst_us > 1.25 * recovery.p50_us:
+        return median, f", the last after {worst}"
+    return worst, ""
+
+
+def recovery_phrase(recovery: RoomsRecovery) -> Phrase:
+    """Describe how many rooms of a dead node have restarted on other nodes."""
+    name, restarted = recovery.node, len(recovery.times)
+    where = f"restarted on {joined(recovery.nodes, 2)}"
+    silent = recovery.basis == "believed dead"
+    if restarted >= recovery.rooms:
+        rooms = f"{recovery.rooms:,} rooms" if recovery.rooms > 1 else "room"
+        start = "it went silent" if silent else f"it was {recovery.basis}"
+        typical, slowest = _recovery_times(recovery)
+        return Phrase(f"{name}'s {rooms} {where}, {typical} after {start}{slowest}", "good")
+    text = f"{restarted:,} of {name}'s {counted(recovery.rooms, 'room')} {where}"
+    if silent:
+        return Phrase(f"{text}, because {name} is marked as dead", "warn")
+    return Phrase(text, "good" if recovery.ended else "warn")

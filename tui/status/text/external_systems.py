@@ -1,0 +1,315 @@
+"""Describes external systems, and the metrics that they don't report.
+
+Each adapter lists the metrics that its system reports (`EngineInfo`). A screen checks that list
+before it draws a metric, and shows an explanation instead of zeros. This module has no special
+cases for particular systems.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import Incident
+from cluster.analysis.member_views import find_successors
+from cluster.facts import Fact, MemberChanged
+from cluster.findings import Finding
+from cluster.membership.members import MemberState, NodeId
+from cluster.snapshot import EngineInfo, ReportedFigure, RingTable
+from tui.status.text.finding_text import describe
+from tui.view.format import Phrase, joined
+from tui.view.model import Belief, ClusterView, NodeView
+
+FIRST_POLLS_US: Final = 5_000_000
+"""Time after the first poll in which a problem can be found that began before it."""
+UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
+    "ring": "{} has no ring, because its members own no partitions.",
+    "keys": "{} doesn't report a key count.",
+    "copies": "{} doesn't report individual keys, so there are no replicas to compare.",
+    "messages": "{} doesn't report its messages.",
+    "operations": "{} doesn't report client operations.",
+    "latencies": "{} doesn't report latencies.",
+    "hints": "{} doesn't report hints.",
+    "heard": "{} doesn't report the last contact with a member.",
+    "rooms": "{} doesn't report rooms.",
+    "lag": "{} doesn't report event loop lag.",
+    "memory": "{} doesn't report its memory use.",
+    "network": "{} doesn't report network traffic.",
+    "disk": "{} doesn't report disk writes.",
+    "uptime": "{} doesn't report its uptime.",
+    "round trips": "{} doesn't report round-trip times.",
+}
+HOME_METRICS: Final[tuple[ReportedFigure, ...]] = (
+    "ring",
+    "keys",
+    "messages",
+    "operations",
+    "latencies",
+    "hints",
+    "rooms",
+)
+"""The metrics that the home screen shows if the cluster reports them."""
+
+
+def engine_info(view: ClusterView) -> EngineInfo | None:
+    """Return the name and capabilities of an external system, or None for a masterless cluster."""
+    return engine_info_of(view.nodes)
+
+
+def engine_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
+    """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
+    return next((node.telling for node in nodes.values() if node.telling is not None), None)
+
+
+def has_suspect_state(view: ClusterView) -> bool:
+    """Return whether the nodes mark a peer as suspect before they declare it dead."""
+    engine = engine_info(view)
+    return engine is None or engine.suspects
+
+
+def reports(view: ClusterView, what: ReportedFigure) -> bool:
+    """Return whether the cluster reports the given metric."""
+    engine = engine_info(view)
+    return engine is None or what in engine.tells
+
+
+def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
+    """Return a sentence that explains why a metric is unavailable, or an empty string if it is
+    available.
+    """
+    engine = engine_info(view)
+    if engine is None or what in engine.tells or (what == "ring" and view.observed.rings):
+        return ""
+    if what == "ring" and (empty := [t for t in view.troubles if t.subcode == "no-databases"]):
+        return f"{empty[0].impact}."
+    if what == "messages" and view.observed.links:
+        return f"{engine.engine} reports only totals per link."
+    return UNAVAILABLE_REASONS[what].format(engine.engine)
+
+
+def missing_metrics_text(engine: EngineInfo, view: ClusterView | None = None) -> str:
+    """Return a sentence that lists the home screen's unavailable metrics, or an empty string if
+    there are none.
+    """
+    observed = (view or ClusterView()).observed
+    equivalents = {
+        "ring": observed.rings,
+        "messages": observed.links,
+        "hints": any(link.hints for link in observed.links),
+        "rooms": observed.processes,
+    }
+    missing = [m for m in HOME_METRICS if m not in engine.tells and not equivalents.get(m)]
+    if not missing:
+        return ""
+    *first, last = missing
+    return f"{engine.engine} doesn't report {', '.join(first) + ' or ' if first else ''}{last}."
+
+
+def polling_precision_text(engine: EngineInfo) -> str:
+    """Describe the polling interval, which limits the precision of timestamps."""
+    interval = f"{engine.every_us / 1e6:g} s"
+    return f"polled every {interval}: times ± {interval}"
+
+
+def trouble_text(trouble: Finding, age: str = "") -> str:
+    """Describe a finding without a final period, such as "Every query is refused (12 s): slot 7 has
+    no owner".
+    """
+    return describe(trouble, age)
+
+
+def first_poll_at(view: ClusterView) -> int:
+    """Return the time of the oldest snapshot of a node, or 0 if no node has responded."""
+    return min((node.told_from for node in view.nodes.values() if node.told_from), default=0)
+
+
+def never_responded(view: ClusterView, name: NodeId) -> bool:
+    """Return whether a node of an external system has failed every poll since the first."""
+    node = view.nodes.get(name)
+    if node is None or node.reported_at or not node.silent_at:
+        return False
+    return node.silent_at <= first_poll_at(view) + FIRST_POLLS_US
+
+
+def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
+    """Return the nodes that are missing data and are not replicating it."""
+    findings = (finding for finding in view.troubles if finding.code == "copies-missing")
+    return frozenset(name for finding in findings for name in finding.nodes)
+
+
+JOIN_DATA: Final = "to join the data"
+"""The purpose of the remedy for databases that have diverged."""
+
+
+def remedies(view: ClusterView, *, split: bool) -> list[tuple[str, str]]:
+    """Return the steps that reconnect split nodes or merge diverged databases, as (condition,
+    action) pairs.
+    """
+    engine = engine_info(view)
+    reconnect_steps = [*engine.mends] if split and engine is not None else []
+    return [*reconnect_steps, *((JOIN_DATA, finding.detail) for finding in diverged_data(view))]
+
+
+def diverged_data(view: ClusterView) -> list[Finding]:
+    """Return the findings about diverged databases whose whole explanation is the remedy."""
+    diverged = (t for t in view.troubles if t.code == "data-diverges" and t.detail)
+    return [finding for finding in diverged if not (finding.cause and finding.next_step)]
+
+
+def with_advice(view: ClusterView, incident: Incident) -> Incident:
+    """Return the incident, with advice added if an operator must act. If no replica can replace the
+    failed node, the result is marked as needing a restart of that node.
+    """
+    findings = [finding for finding in view.troubles if incident.subject in finding.must_start]
+    if not findings:
+        return incident
+    awaited = f"{incident.subject} to be restarted"
+    if any(
+        finding.outlook for finding in findings
+    ):  # The process is hung, so it might still recover.
+        awaited = f"{incident.subject} or one of its replicas"
+    stages = tuple(
+        replace(stage, waiting_on=awaited, wait_code="restart")
+        if stage.name == "promoted" and stage.waiting_on
+        else stage
+        for stage in incident.stages
+    )
+    return replace(incident, stages=stages)
+
+
+def unconnected_nodes_text(view: ClusterView, observers: Sequence[NodeId]) -> str:
+    """Return a warning if several nodes of an external system are up, but none is connected to
+    another. Otherwise return an empty string.
+
+    Such nodes don't disagree about membership, but they don't form a cluster either.
+    """
+    alone = len(observers) > 1 and not any(view.nodes[name].beliefs for name in observers)
+    if not alone or engine_info(view) is None:
+        return ""
+    return f"{len(observers)} nodes are up, but none is connected to another"
+
+
+# --- event log lines for polled state -------------------------------------------------------------
+#
+# Polling doesn't reveal which node detected a change, how the change spread, or which incarnation
+# it concerns.
+
+Copy = tuple[NodeId, NodeId]
+"""A replica, and the master whose partitions it copies."""
+
+
+def member_change_phrase(fact: Fact, payload: MemberChanged, old: Belief | None) -> Phrase | None:
+    """Return the log message for a change in a node's opinion of a member. `old` is the previous
+    opinion.
+    """
+    name, state = payload.claim.name, payload.claim.state
+    if name == fact.node:
+        return Phrase("is leaving") if state is MemberState.LEFT else None
+    if state is MemberState.ALIVE:
+        return _alive_phrase(payload, old)
+    return {
+        MemberState.SUSPECT: Phrase(f"{name} is suspect", "warn"),
+        MemberState.DEAD: Phrase(f"marks {name} as dead", "bad"),
+        MemberState.REMOVED: Phrase(f"removes {name}", "bad"),
+        MemberState.LEFT: Phrase(f"{name} has left"),
+    }[state]
+
+
+def _alive_phrase(payload: MemberChanged, old: Belief | None) -> Phrase | None:
+    name = payload.claim.name
+    if old is None:
+        return Phrase(f"discovers {name}")
+    if payload.claim.epoch > old.epoch:
+        return Phrase(f"{name} is back with a new process", "good")
+    if old.state is MemberState.ALIVE:
+        return None
+    if old.state is MemberState.SUSPECT:
+        return Phrase(f"{name} is no longer suspect", "good")
+    return Phrase(f"marks {name} as alive again", "good")
+
+
+def slot_table_phrase(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
+    """Return the log message for a change in a node's table of masters and replicas."""
+    successors = find_successors(before, after)
+    if successors:
+        clauses = [
+            f"took over the slots of {old}"
+            if new == node
+            else f"sees that {new} took over the slots of {old}"
+            for old, new in sorted(successors.items())
+        ]
+        return Phrase(", ".join(clauses), "good")
+    old_pairs, new_pairs = (
+        _replica_pairs(table) if table is not None else set[Copy]() for table in (before, after)
+    )
+    gained = sorted(new_pairs - old_pairs) if before is not None else []
+    if len(gained) == 1 and gained[0][0] == node:
+        return Phrase(f"is a replica of {gained[0][1]}")
+    if len(gained) == 1:
+        return Phrase(f"sees {gained[0][0]} as a replica of {gained[0][1]}")
+    return Phrase("has a new slot table")
+
+
+def _replica_pairs(table: RingTable) -> set[Copy]:
+    names = table.members
+    return {
+        (names[copy], names[first]) for first, *rest in filter(None, table.owners) for copy in rest
+    }
+
+
+# --- recently started processes -------------------------------------------------------------------
+#
+# A new process is not necessarily a new member, because a Redis node keeps its name and slots
+# across restarts. A node "is back" if an earlier process was observed, and "has joined" if its
+# peers did not know it before. Otherwise, it has only "started".
+
+
+def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
+    """Describe members that started recently, such as "r1 is back as a replica of r2"."""
+    restarted = [name for name in names if view.nodes[name].epoch > 1]
+    new_members = [
+        name for name in names if name not in restarted and _joined_while_monitored(view, name)
+    ]
+    clauses: list[str] = []
+    if restarted:
+        clauses.append(
+            f"{joined(restarted)} {'is' if len(restarted) == 1 else 'are'} back{_single_node_role(view, restarted)}"
+        )
+    if new_members:
+        clauses.append(f"{joined(new_members)} {'has' if len(new_members) == 1 else 'have'} joined")
+    rest = [name for name in names if name not in restarted and name not in new_members]
+    if rest:
+        first = min(view.nodes[name].started_at for name in rest)
+        current = _role_name(view, rest[0]) if len(rest) == 1 else ""
+        role_suffix = current and f", now {current}"  # it may have had another role then
+        clauses.append(f"{joined(rest)} started {(now - first) // 1_000_000} s ago{role_suffix}")
+    return ", ".join(clauses)
+
+
+def _joined_while_monitored(view: ClusterView, name: NodeId) -> bool:
+    """Return whether a peer discovered the node after monitoring began."""
+    beliefs = [node.beliefs.get(name) for node in view.nodes.values()]
+    return any(belief is not None and belief.via != "boot" for belief in beliefs)
+
+
+def _single_node_role(view: ClusterView, names: list[NodeId]) -> str:
+    return role(view, names[0]) if len(names) == 1 else ""
+
+
+def role(view: ClusterView, name: NodeId) -> str:
+    """Return a suffix such as " as a replica of r2", or an empty string if the node has no known
+    role.
+    """
+    text = _role_name(view, name)
+    return text and f" as {text}"
+
+
+def _role_name(view: ClusterView, name: NodeId) -> str:
+    node = view.nodes.get(name)
+    if node is None or node.ring is None or not node.ring.led:
+        return ""
+    if node.rule.leads:
+        return "a master"
+    return f"a replica of {node.rule.master}" if node.rule.master not in ("", name) else ""

@@ -1,0 +1,86 @@
+"""Renders one finding as text: in full, or in the longest form that fits a width."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from typing import Final
+
+from cluster.findings import STILL_SERVING_PREFIX, Finding
+from tui.status.state.legacy_findings import is_legacy, legacy_details, upgrade
+from tui.view.text_width import text_width
+
+ANSWERED_BRIEF: Final = "Serving; "
+"""The short form of `ANSWERED`."""
+
+
+def mid_sentence(text: str, names: Container[str]) -> str:
+    """Lowercase the first letter of `text`, so that it can continue a sentence. Text that starts
+    with a node name is left unchanged.
+    """
+    return text if text.partition(" ")[0] in names else text[:1].lower() + text[1:]
+
+
+def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
+    """Return a one-line summary of a problem: its impact and how long it has lasted. If all clients
+    are still being served, the summary says so first.
+    """
+    finding = upgrade(finding)
+    text = (brief and finding.short) or finding.impact
+    if finding.clients_served:
+        text = f"{ANSWERED_BRIEF if brief else STILL_SERVING_PREFIX}{mid_sentence(text, finding.nodes)}"
+    if not age:
+        return text
+    if text.endswith(")"):
+        return f"{text[:-1]}, {age})"
+    return f"{text} for {age}" if finding.ongoing else f"{text} ({age})"
+
+
+def describe(finding: Finding, age: str = "") -> str:
+    """Return the impact, the cause and the next step, without a final period."""
+    return _with_detail(headline(finding, age), finding.detail)
+
+
+def describe_within(
+    finding: Finding,
+    width: int,
+    nodes: Container[str] = (),  # noqa: ARG001
+    age: str = "",
+    *,
+    brief: bool = False,
+) -> tuple[str, bool]:
+    """Describe a problem in at most `width` columns. Return the text, and whether its explanation
+    is complete.
+
+    To make the text fit, the age is dropped first, and then the explanation is shortened. If nothing
+    fits, only the impact is returned. Node names are never abbreviated, so `nodes` has no effect.
+    """
+    heads = [headline(finding, age_text, brief=brief) for age_text in dict.fromkeys((age, ""))]
+    if finding.next_step and not finding.cause:  # The step matters more than the longer impact.
+        step_heads = [*heads, headline(finding, brief=True)]
+        for text in (_with_detail(head, finding.detail) for head in step_heads):
+            if text_width(text) <= width:
+                return text, True
+    for detail in _details(finding):
+        for head in heads:
+            if text_width(text := _with_detail(head, detail)) <= width:
+                return text, detail == finding.detail
+    return heads[-1], False
+
+
+def _with_detail(head: str, detail: str) -> str:
+    return f"{head}: {detail}" if detail else head
+
+
+def _details(finding: Finding) -> Iterator[str]:
+    """Yield progressively shorter versions of a problem's explanation."""
+    if is_legacy(finding):
+        yield from legacy_details(finding)
+        return
+    yield finding.detail
+    if finding.must_start or not finding.cause:
+        cause = finding.short_cause or finding.cause
+        for step in filter(None, (finding.next_step, finding.first_step, finding.short_step)):
+            yield f"{cause}; {step}" if cause else step
+            yield step
+    yield from filter(None, (finding.cause, finding.short_cause))
+    yield ""

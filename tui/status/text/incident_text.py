@@ -1,0 +1,815 @@
+"""Describes incidents: what failed, which peers have detected it, what is pending, and how it
+ended.
+
+The descriptions follow the stages of `cluster.analysis.incident_stages`. Each statement has a long
+and a short form. "Peers" are the live observers other than the failed node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.analysis.incident_stages import (
+    STAGES,
+    Incident,
+    IncidentStage,
+    StageName,
+    total_hints_to_deliver,
+)
+from cluster.faults import FAULTS
+from cluster.findings import Finding
+from cluster.membership.members import MemberState, NodeId
+from tui.status.state.agreement import Agreement, is_live
+from tui.status.text.external_systems import (
+    FIRST_POLLS_US,
+    engine_info,
+    first_poll_at,
+    has_suspect_state,
+    never_responded,
+    role,
+)
+from tui.status.text.statements import capitalized, hints_waiting, present, statement, with_verb
+from tui.view.format import Tone, counted, duration, joined, listed
+from tui.view.model import ClusterView, NodeView
+from tui.view.series import mean, operations, recent, slowest_now_us
+
+NOT_NOTICED: Final = "no peer suspects it yet"
+NAMED_MAX: Final = 60
+"""Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
+their distinguishing parts.
+"""
+
+
+def filling_clause(nodes: list[NodeView]) -> Finding:
+    """Return a status message about running and cancelled partition transfers."""
+    cancelled = {
+        node.name: sum(row.state == "cancelled" for row in node.transfers.values())
+        for node in nodes
+    }
+    remaining = {node.name: max(0, node.filling - cancelled[node.name]) for node in nodes}
+    texts: list[str] = []
+    shorts: list[str] = []
+    if total := sum(remaining.values()):
+        count_text = counted(total, "partition")
+        receivers = [name for name in remaining if remaining[name]]
+        texts.append(f"{with_verb(receivers, 'is', 'are')} still receiving {count_text}")
+        shorts.append(f"{count_text} {'is' if total == 1 else 'are'} being transferred")
+    if total := sum(cancelled.values()):
+        count_text, receivers = (
+            counted(total, "transfer"),
+            joined([name for name in cancelled if cancelled[name]]),
+        )
+        verb = "was" if total == 1 else "were"
+        texts.append(f"{count_text} to {receivers} {verb} cancelled (see `resume`)")
+        shorts.append(f"{count_text} {verb} cancelled")
+    subcode = "cancelled" if any(cancelled.values()) else "running"
+    return statement(
+        "partitions-copying", "; ".join(texts), "; ".join(shorts), subcode=subcode, nodes=remaining
+    )
+
+
+def audit_was_early(view: ClusterView) -> bool:
+    """Return whether the last check for lost writes ran before the cluster had recovered from a
+    failure.
+
+    If so, the writes that it couldn't read might still exist. A write that fallback nodes accepted
+    is readable everywhere only after hinted handoff.
+    """
+    if any(node.architecture != "masterless" for node in view.nodes.values()):
+        return False  # Without hints, an unreadable write is lost.
+    return any(not i.ended or i.ended >= view.audited_at for i in view.incidents)
+
+
+def incident_clauses(
+    view: ClusterView,
+    now: int,
+    judged: Agreement,
+    incident: Incident,
+    gone: tuple[NodeId, ...] = (),
+) -> tuple[Tone, list[Finding]]:
+    """Return the severity and the messages that describe an incident's current stage.
+
+    The first message describes the failure. A second message, if present, describes the progress of
+    detection or recovery. `gone` lists the nodes that are marked as dead or removed, or whose
+    process has exited.
+    """
+    if is_gone_again(view, incident, gone):
+        return "bad", _describe_repeated_failure(view, now, judged, incident)
+    if incident.ended:
+        return "good", _describe_finished_incident(view, now, incident, gone)
+    if incident.stage("back").began:
+        return "warn", _describe_return(view, incident, judged)
+    if incident.stage("rebuilt").began:
+        return "warn", _describe_rebuild(view, now, incident, gone)
+    if incident.stage("dead").began:
+        return "bad", _describe_death(view, now, incident, judged)
+    return "warn", _describe_suspicion(view, now, incident, judged)
+
+
+_STAGE_LABELS: Final[dict[StageName, str]] = {
+    "silent": "silent",
+    "suspected": "suspect",
+    "dead": "dead",
+    "promoted": "dead",
+    "covered": "replaced",
+    "hints": "dead",
+    "rebuilt": "removed",
+    "back": "returning",
+    "returned": "returning",
+    "trees clean": "returning",
+    "one view": "returning",
+}
+
+
+def is_gone_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
+    """Return whether a node has failed again after it started to recover from this incident.
+
+    Being marked as dead is not sufficient, because all peers can still consider a rejoining node
+    dead.
+    """
+    if incident.subject not in gone or not incident.stage("back").began:
+        return False
+    node = view.nodes.get(incident.subject)
+    return incident.returned or (node is not None and node.process == "gone")
+
+
+def _describe_repeated_failure(
+    view: ClusterView, now: int, judged: Agreement, incident: Incident
+) -> list[Finding]:
+    name, node = incident.subject, view.nodes.get(incident.subject)
+    first = statement("node-gone-again", f"{name} is down again", nodes=[name])
+    peers = _peers(view, judged, name)
+    marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
+    if marked_dead:
+        text = f"{len(marked_dead)} of {_count_peers(view, peers)} marked it dead"
+        return [first, _detection("marked-dead", text)]
+    if node is not None and node.process == "gone":
+        text = f"Its process exited {duration(now - node.process_since)} ago"
+        return [first, _detection("process-exited", text)]
+    return [first]
+
+
+def _detection(subcode: str, text: str, short: str = "", nodes: Sequence[NodeId] = ()) -> Finding:
+    """Return a status message about whether peers have detected a node's failure or return."""
+    return statement("failure-detection", text, short, subcode=subcode, nodes=nodes)
+
+
+def incident_state_label(incident: Incident) -> str:
+    """Return a one-word state for an open incident, based on its latest stage."""
+    if incident.stage("back").began:
+        return "back" if incident.stage("back").ended else "returning"
+    begun = [s for s in incident.stages if s.began and s.name not in ("hints", "one view")]
+    return _STAGE_LABELS[begun[-1].name] if begun else "silent"
+
+
+def _state_since(incident: Incident) -> int:
+    """Return the time at which an open incident entered its current state."""
+    back = incident.stage("back")
+    if back.began:
+        return back.ended or back.began
+    state = incident_state_label(incident)
+    start_times = [s.began for s in incident.stages if s.began and _STAGE_LABELS[s.name] == state]
+    return incident.began if state == "silent" else min(start_times, default=incident.began)
+
+
+def refuses_connections(view: ClusterView, name: NodeId) -> bool:
+    """Return whether a node of an external system refuses connections.
+
+    Such a node is recorded as having exited, but the refused connection is the only evidence for
+    that.
+    """
+    return view.nodes[name].process == "gone" and _is_external(view)
+
+
+def _is_external(view: ClusterView) -> bool:
+    return any(node.telling is not None for node in view.nodes.values())
+
+
+SEEN_NOW_US: Final = 1_000_000
+"""Microseconds for which a failure in an external system must be observed before its age is shown.
+"""
+
+
+def failure_statement(view: ClusterView, now: int, incident: Incident) -> Finding:
+    """Return a status message that says how a node failed and how long ago, such as "n4 was killed
+    3 s ago".
+    """
+    name = incident.subject
+    subcode, text, short = _failure(view, now, incident)
+    return statement("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
+
+
+def _failure(view: ClusterView, now: int, incident: Incident) -> tuple[str, str, str]:
+    """Return the kind of a node's failure, a sentence that describes it, and a short description
+    without the node's name.
+    """
+    name, age = incident.subject, duration(now - incident.began)
+    match incident.fault:
+        case "kill":
+            return "killed", f"{name} was killed {age} ago", "was killed"
+        case "pause":
+            return "paused", f"{name} was paused {age} ago", "was paused"
+        case "isolate":
+            return "isolated", f"{name} was isolated {age} ago", "was isolated"
+        case kind if kind in FAULTS and FAULTS[kind].on_links:
+            return "unreachable", f"{name} has been unreachable for {age}", "is unreachable"
+        case _:
+            node = view.nodes.get(name)
+            # Polling can't determine how long the node had been down before the first poll that
+            # detected it.
+            seen_now = _is_external(view) and now - incident.began < SEEN_NOW_US
+            if node is not None and refuses_connections(view, name):
+                text = "refuses connections"
+                if seen_now:
+                    return "connection-refused", f"{name} {text}", text
+                return "connection-refused", f"{name} {text} ({age})", text
+            if node is not None and node.process == "gone":
+                return "process-exited", f"{name} exited {age} ago", "has exited"
+            if seen_now or found_silent(view, incident):
+                return "found-silent", f"{name} is silent", "is silent"
+            return "silent", f"{name} has been silent for {age}", "is silent"
+
+
+def found_silent(view: ClusterView, incident: Incident) -> bool:
+    """Return whether the node was already unresponsive at the first poll, so that the time of its
+    failure is unknown.
+    """
+    # An earlier start is known if a peer reports when it last heard from the node.
+    is_undated = abs(incident.began - first_poll_at(view)) <= FIRST_POLLS_US
+    if is_undated and never_responded(view, incident.subject):
+        return True
+    beliefs = [n.beliefs.get(incident.subject) for n in view.nodes.values()]
+    suspicions = [
+        b
+        for b in beliefs
+        if b is not None and MemberState.SUSPECT <= b.state <= MemberState.REMOVED
+    ]
+    return (
+        engine_info(view) is not None
+        and bool(suspicions)
+        and all(b.via == "boot" and b.since <= incident.began for b in suspicions)
+    )
+
+
+def accusations(view: ClusterView, judged: Agreement) -> str:
+    """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
+    subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
+    for name, accusers in judged.doubts.items():
+        dead = tuple(n for n in accusers if view.nodes[n].beliefs[name].state > MemberState.SUSPECT)
+        for verb, group in (
+            ("suspect", tuple(n for n in accusers if n not in dead)),
+            ("consider", dead),
+        ):
+            if group:
+                subjects_by_accusers.setdefault((verb, group), []).append(name)
+    return "; ".join(
+        f"{with_verb(group, f'{verb}s', verb, 4)} {joined(names)}"
+        f"{' dead' if verb == 'consider' else ''}"
+        for (verb, group), names in subjects_by_accusers.items()
+    )
+
+
+def cannot_reach(groups: Sequence[Sequence[NodeId]]) -> str:
+    """Describe the sides of a split, the smallest first: "n1 n2 cannot reach n3 n4 n5"."""
+    sides = [listed(list(group), 8) for group in sorted(groups, key=len)]
+    if len(sides) == 2:
+        return f"{sides[0]} cannot reach {sides[1]}"
+    return f"The sides {' | '.join(sides)} cannot reach each other"
+
+
+_SHORT_SPLIT_MAX: Final = 60
+"""Columns that an 80-column dashboard has for the verdict during a split."""
+
+
+def split_clauses(
+    view: ClusterView, now: int, groups: tuple[tuple[NodeId, ...], ...]
+) -> list[Finding]:
+    """Return messages that describe the sides of a network split and which requests each side can
+    serve.
+    """
+    quorum = max((n.write_quorum for n in view.nodes.values()), default=0)
+    reads = max((n.read_quorum for n in view.nodes.values()), default=0)
+    first = _first_split_incident(view, groups)
+    timed = first is not None and not found_silent(view, first)
+    age = f" for {duration(now - first.began)}" if first is not None and timed else ""
+    state_text = f"has been split{age}" if age else "is split"
+    is_external = _is_external(view)
+    sides_text = " | ".join(listed(group, 8) for group in groups)
+    if is_external and len(sides_text) > NAMED_MAX:  # Long names are counted, not abbreviated.
+        sides_text = " | ".join(listed(group, 1) for group in groups)
+    short = cannot_reach([list(group) for group in groups])
+    if is_external and len(short) > _SHORT_SPLIT_MAX:
+        short = f"The cluster is split into {len(groups)} sides"
+    sides = statement(
+        "split-sides",
+        f"The cluster {state_text}: {sides_text}",
+        short,
+        nodes=[name for group in groups for name in group],
+        detail="although every node responds to polls" if is_external else "",
+    )
+    if is_external:
+        return [sides]
+    statements = [sides]
+    if quorum:
+        able = [g for g in groups if len(g) >= quorum]
+        unable = [name for group in groups if len(group) < quorum for name in group]
+        if not unable:
+            subject = "Both sides" if len(groups) == 2 else "All sides"
+            text = f"{subject} accept writes"
+            statements.append(statement("split-service", text, subcode="all-write"))
+        else:
+            operations = "reads and writes" if reads == quorum else "writes"
+            short = f"{with_verb(unable, 'rejects', 'reject')} {operations}"
+            rest = f"; {with_verb(able[0], 'is', 'are', 8)} available" if able else ""
+            detail = f"which need a quorum of {quorum}{rest}"
+            statements.insert(
+                0,
+                statement("split-service", short, subcode="no-quorum", nodes=unable, detail=detail),
+            )
+    return [*statements, statement("no-arbiter", "No master chooses a side")]
+
+
+def _first_split_incident(
+    view: ClusterView, groups: tuple[tuple[NodeId, ...], ...]
+) -> Incident | None:
+    """Return the earliest unresolved node failure among the nodes of a network split. Nodes that
+    are still unreachable take precedence over nodes that are rejoining.
+    """
+    members = {name for group in groups for name in group}
+    failed = [i for i in view.incidents if i.subject in members and not i.ended]
+    away = [i for i in failed if not i.stage("back").began]
+    return min(away or failed, key=lambda i: i.began, default=None)
+
+
+def _peers(view: ClusterView, judged: Agreement, name: NodeId) -> list[NodeId]:
+    return [n for n in judged.observers if n != name and name in view.nodes[n].beliefs]
+
+
+def _count_peers(view: ClusterView, peers: list[NodeId]) -> str:
+    return f"{len(peers)} {'peers' if view.sample is None else 'sampled peers'}"
+
+
+def _peers_with_state(
+    view: ClusterView, peers: list[NodeId], name: NodeId, least: MemberState
+) -> list[NodeId]:
+    beliefs = {n: view.nodes[n].beliefs[name] for n in peers}
+    return [n for n, b in beliefs.items() if least <= b.state <= MemberState.REMOVED]
+
+
+def not_noticed_text(view: ClusterView) -> str:
+    """Return a message stating that no peer has detected a node's failure yet.
+
+    The wording depends on whether the system has a suspect state.
+    """
+    return NOT_NOTICED if has_suspect_state(view) else "no peer has noticed yet"
+
+
+def _describe_suspicion(
+    view: ClusterView, now: int, incident: Incident, judged: Agreement
+) -> list[Finding]:
+    failure = failure_statement(view, now, incident)
+    peers = _peers(view, judged, incident.subject)
+    suspecting = _peers_with_state(view, peers, incident.subject, MemberState.SUSPECT)
+    unaware = [n for n in peers if n not in suspecting]
+    if (
+        not suspecting
+        and incident.subject in view.nodes
+        and refuses_connections(view, incident.subject)
+    ):
+        return [replace(failure, impact=f"{failure.impact}; {not_noticed_text(view)}")]
+    if not suspecting:
+        return [failure, _detection("unnoticed", capitalized(not_noticed_text(view)))]
+    if not has_suspect_state(view):  # The suspicion is the adapter's estimate.
+        verb = "has" if len(suspecting) == 1 else "have"
+        text = f"{len(suspecting)} of {_count_peers(view, peers)} {verb} lost contact with it"
+        return [failure, _detection("suspected-by-some" if unaware else "suspected-by-all", text)]
+    if unaware:
+        verb = "suspects" if len(suspecting) == 1 else "suspect"
+        count = f"{len(suspecting)} of {_count_peers(view, peers)} {verb} it"
+        return [
+            failure,
+            _detection("suspected-by-some", f"{count}; {_unaware_text(unaware)}", count, unaware),
+        ]
+    text = (
+        f"{peers[0]} suspects it"
+        if len(peers) == 1
+        else f"All {_count_peers(view, peers)} suspect it"
+    )
+    due = incident.stage("suspected").due
+    time_left = f"; it has {duration(due - now)} to respond" if due > now else ""
+    return [failure, _detection("suspected-by-all", f"{text}{time_left}", text)]
+
+
+def _unaware_text(names: list[NodeId]) -> str:
+    return f"{with_verb(names, 'does', 'do')} not yet"
+
+
+def _describe_death(
+    view: ClusterView, now: int, incident: Incident, judged: Agreement
+) -> list[Finding]:
+    name = incident.subject
+    peers = _peers(view, judged, name)
+    marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
+    unaware = [n for n in peers if n not in marked_dead]
+    failure = failure_statement(view, now, incident)
+    beliefs = [view.nodes[n].beliefs[name] for n in unaware]
+    since = incident.stage("dead").began
+    again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
+    if again:
+        verb = "considers" if again == 1 else "consider"
+        return [
+            failure,
+            _detection(
+                "alive-again", f"{again} of {_count_peers(view, peers)} {verb} it alive again"
+            ),
+        ]
+    if unaware:
+        count = f"{len(marked_dead)} of {_count_peers(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
+        # A node that is listed in `doubts` is running, but these peers cannot reach it.
+        subcode = "marked-dead" if name in judged.doubts else "dead-for-some"
+        return [failure, _detection(subcode, f"{count}; {_unaware_text(unaware)}", count, unaware)]
+    declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
+    cause = declared if peers else "no peer is left to confirm it"
+    first = replace(
+        failure,
+        code="node-dead",
+        cause=cause,
+        short=f"{name} is dead" if peers else failure.short,
+        summary=f"{failure.impact}; {cause}",
+    )
+    if incident.stage("covered").began:
+        successor = incident.stage("promoted").witness
+        return [
+            first,
+            statement("node-replaced", f"{successor} took over its slots", nodes=[successor]),
+        ]
+    hints = (hint for node in judged.observers for hint in view.nodes[node].hints)
+    return present(first, hints_waiting(sum(h.count for h in hints if h.target == name), name))
+
+
+def _removed_names(name: NodeId, gone: tuple[NodeId, ...]) -> str:
+    """Return the names of the removed nodes, with `name` last."""
+    return joined([other for other in gone if other != name] + [name])
+
+
+def _removed_text(name: NodeId, gone: tuple[NodeId, ...]) -> str:
+    names = _removed_names(name, gone)
+    return f"{names} {'was' if names == name else 'were'} removed from the ring"
+
+
+def _describe_rebuild(
+    view: ClusterView, now: int, incident: Incident, gone: tuple[NodeId, ...]
+) -> list[Finding]:
+    name = incident.subject
+    rebuilt, last = incident.stage("rebuilt"), incident.stage("one view")
+    text = removal = _removed_text(name, gone)
+    if not found_silent(view, incident):
+        prefix = "" if _removed_names(name, gone) == name else f"{name} "
+        text += f" ({prefix}down for {duration(now - incident.began)})"
+    first = statement("node-removed", text, removal, subcode="rebuilding", nodes=[name, *gone])
+    stage = rebuilt if rebuilt.open else last
+    built = f"{counted(rebuilt.count, 'partition')} rebuilt" if rebuilt.count else ""
+    if not stage.waiting_on:
+        return (
+            [first, statement("recovery-progress", built, subcode="rebuilt")] if built else [first]
+        )
+    if not built or rebuilt.ended:
+        return [first, _describe_pending_stage(stage)]
+    return [first, _progress(stage, f"{built}; {stage.waiting_on}", stage.waiting_on)]
+
+
+def _progress(stage: IncidentStage, text: str, short: str) -> Finding:
+    return statement(
+        "recovery-progress", text, short, subcode=stage.wait_code, nodes=stage.wait_nodes
+    )
+
+
+def _describe_pending_stage(stage: IncidentStage) -> Finding:
+    """Return a status message that says what a late recovery stage is waiting for, such as "Waiting
+    for fresh reports".
+    """
+    waiting = stage.waiting_on
+    if stage.wait_code == "reports":
+        return _progress(stage, "Waiting for fresh reports", "Waiting for fresh reports")
+    if stage.name == "trees clean":
+        short = "Anti-entropy is checking its replicas"
+        return _progress(stage, f"Waiting for {waiting}", short)
+    # The text is already a full sentence.
+    if stage.wait_code == "transfers" and stage.name != "one view":
+        return _progress(stage, waiting, waiting)
+    return _progress(stage, f"Waiting for {waiting}", f"Waiting for {waiting}")
+
+
+def _describe_return(view: ClusterView, incident: Incident, judged: Agreement) -> list[Finding]:
+    name = incident.subject
+    back = incident.stage("back")
+    node = view.nodes.get(name)
+    restarted = node is not None and node.epoch > incident.epoch
+    suffix = ""
+    if _is_external(view):
+        suffix = " with a new process" if restarted else ""
+        suffix = (role(view, name) if name in judged.observers else "") or suffix
+    if not back.ended:
+        peers = _peers(view, judged, name)
+        epoch = node.epoch if node is not None and restarted else incident.epoch
+        seeing = [
+            n for n in peers
+            if view.nodes[n].beliefs[name].state is MemberState.ALIVE
+            and view.nodes[n].beliefs[name].epoch >= epoch
+        ]  # fmt: skip
+        late = [n for n in peers if n not in seeing]
+        progress = f"{len(seeing)} of {_count_peers(view, peers)} {'sees' if len(seeing) == 1 else 'see'} it"
+        rest = f"; {_unaware_text(late)}" if late else ""
+        never_gone = not restarted and not incident.stage("dead").began
+        returns = f"{name} is responding again" if never_gone else f"{name} is rejoining{suffix}"
+        short = returns if never_gone else f"{name} is rejoining"
+        subcode = "answers-again" if never_gone else "rejoining"
+        first = statement("node-returning", returns, short, subcode=subcode, nodes=[name])
+        return (
+            [first, _detection("seen-by-some", f"{progress}{rest}", progress, late)]
+            if late
+            else [first]
+        )
+    first = statement("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
+    returned = incident.stage("returned")
+    if returned.open and returned.wait_code == "hints-delivered":
+        hints_by_node = {
+            n: depth.count
+            for n in judged.observers
+            for depth in view.nodes[n].hints
+            if depth.target == name
+        }
+        remaining = sum(hints_by_node.values())
+        total = total_hints_to_deliver(
+            incident.stage("hints"), returned, remaining, removed=incident.removed
+        )
+        text = f"{remaining:,} of {counted(total, 'hint')} {'is' if remaining == 1 else 'are'} still pending"
+        return [first, _progress(returned, f"{text} on {joined(list(hints_by_node))}", text)]
+    final_stages: tuple[StageName, ...] = ("returned", "one view", "trees clean")
+    waiting = [s for s in map(incident.stage, final_stages) if s.open and s.waiting_on]
+    return [first, _describe_pending_stage(waiting[0])] if waiting else [first]
+
+
+def _describe_finished_incident(
+    view: ClusterView, now: int, incident: Incident, gone: tuple[NodeId, ...]
+) -> list[Finding]:
+    name = incident.subject
+    related = _incidents_of_same_split(view, incident)
+    took = duration(max(i.ended for i in related) - incident.began)
+    if incident.false_alarm:
+        event = {"pause": "was paused", "isolate": "was isolated"}.get(incident.fault, "was silent")
+        noticed = incident.stage("suspected").began
+        took = duration((incident.stage("back").ended or incident.ended) - incident.began)
+        verb = "suspected" if has_suspect_state(view) else "noticed"
+        end = "but was not declared dead" if noticed else f"and no peer {verb} it"
+        alarm = "False alarm" if noticed else "No alarm"
+        return [
+            statement(
+                "false-alarm",
+                f"{alarm}: {name} {event} for {took}",
+                f"{name} is responding again",
+                subcode="refuted" if noticed else "unnoticed",
+                nodes=[name],
+                detail=end,
+                short_detail="and was never declared dead",
+            )
+        ]
+    if incident.interrupted:
+        text = f"{name} rejoined, and failed again after {took}"
+        return [statement("node-gone-again", text, subcode="interrupted", nodes=[name])]
+    if not incident.returned:
+        count = incident.stage("rebuilt").count
+        rebuilt_text = (
+            f"and {counted(count, 'partition was', 'partitions were')} re-replicated"
+            if count
+            else ""
+        )
+        names = _removed_names(name, gone)
+        age = f"{'' if names == name else name + ' '}down for {duration(now - incident.began)}"
+        short = _removed_text(name, gone)
+        return [
+            statement(
+                "node-removed",
+                f"{short} ({age})",
+                short,
+                subcode="rebuilt",
+                nodes=[name, *gone],
+                detail=rebuilt_text,
+            )
+        ]
+    parts: list[str] = []
+    declared, hint_outcomes = _declared_after(incident), hint_outcome_texts(related)
+    if declared and not any(i.removed for i in related):
+        parts.append(f"declared dead after {duration(declared)}")
+    away, recovery = outage_and_recovery(related)
+    if recovery and engine_info(view) is not None:
+        parts = [f"returned after {duration(away)}", f"recovery took another {duration(recovery)}"]
+        brief = [f"Recovery took {duration(recovery)} after an outage of {duration(away)}"]
+    elif recovery:
+        parts.append(f"recovery took {duration(recovery)}")
+        brief = [f"Recovery took {duration(recovery)}", *hint_outcomes[:1]]
+    else:
+        parts.append(f"returned after {duration(away)}")
+        brief = [
+            f"{'It' if len(related) == 1 else 'They'} returned after {duration(away)}",
+            *hint_outcomes[:1],
+        ]
+    parts += hint_outcomes
+    load = view.load
+    audited = (
+        load is not None
+        and load.unreadable == 0
+        and view.audited_at >= incident.stage("back").ended
+    )
+    if audited:
+        parts.append("no acknowledged write lost")
+        brief.append("no write lost")
+    back_text = (
+        f"{joined([i.subject for i in related])} {'is' if len(related) == 1 else 'are'} back"
+    )
+    return [
+        statement(
+            "node-recovered",
+            f"{back_text}: {parts[0]}",
+            f"{back_text}. {brief[0]}",
+            subcode="audited" if audited else "unaudited",
+            nodes=[i.subject for i in related],
+            detail=", ".join(parts[1:]),
+            short_detail=f"with {' and '.join(brief[1:])}" if brief[1:] else "",
+        )
+    ]
+
+
+def outage_and_recovery(incidents: Sequence[Incident]) -> tuple[int, int]:
+    """Return the duration of the outage and of the recovery, in microseconds.
+
+    The outage lasts from the failure until the first node returns, and the recovery from then until
+    the last incident ends. The incidents must share one cause, and must have ended with their nodes
+    returning.
+    """
+    returned = min(incident.stage("back").began for incident in incidents)
+    return returned - incidents[0].began, max(incident.ended for incident in incidents) - returned
+
+
+def _incidents_of_same_split(view: ClusterView, incident: Incident) -> list[Incident]:
+    """Return all incidents that the same network partition caused, including the given incident."""
+    if incident.fault != "partition":
+        return [incident]
+    return [
+        i
+        for i in view.incidents
+        if i == incident or (i.fault, i.began, i.returned) == ("partition", incident.began, True)
+    ]
+
+
+def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
+    """Describe what happened to the hints that were stored for the failed nodes of these incidents."""
+    moved = sum(i.stage("hints").count for i in incidents if i.removed)
+    stored = sum(i.stage("hints").count for i in incidents if not i.removed)
+    delivered = sum(i.stage("returned").count for i in incidents)
+    outcomes = [f"{counted(moved, 'hint')} sent to new replicas"] if moved else []
+    if (
+        delivered and not moved and delivered < stored
+    ):  # The remaining hints are on a node that is down.
+        return [f"{delivered:,} of {counted(stored, 'hint')} delivered"]
+    return [*outcomes, f"{counted(delivered, 'hint')} delivered"] if delivered else outcomes
+
+
+def rates_clause(view: ClusterView, now: int) -> Finding | None:
+    """Return the rate of the workload's writes, or else of all operations, and the p99 latency."""
+    load = view.load
+    if load is not None and load.interval_us:
+        per_s = load.successes * 1e6 / load.interval_us
+        rate = f"{per_s:,.0f} writes/s"
+        if view.load_failed:
+            rate += f", {view.load_failed} failed"
+    else:
+        live = [recent(n, now) for n in view.nodes.values() if is_live(n, now)]
+        total = sum(mean([operations(s) for s in samples]) for samples in live)
+        if total < 0.5:
+            return None
+        rate = f"{total:,.0f} operations/s"
+    worst = slowest_now_us(view, now)
+    if worst:
+        rate += f", p99 {worst / 1000:,.0f} ms"
+    audited = load is not None and load.audited > 0 and not audit_was_early(view)
+    none_lost = load is not None and audited and not load.unreadable
+    return statement("client-rates", rate, f"{rate}, none lost" if none_lost else "")
+
+
+# --- one-line summaries for the incident list -------------------------------------------------------
+
+_COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
+    "hints": ("hint stored", "hints stored"),
+    "rebuilt": ("partition re-replicated", "partitions re-replicated"),
+    "returned": ("hint delivered", "hints delivered"),
+}
+
+
+def what_happened(incident: Incident) -> str:
+    """Return the fault in a word or two, or "silent" if no fault was reported."""
+    fault = FAULTS.get(incident.fault)
+    return fault.done if fault is not None else "silent"
+
+
+def stage_count(stage: IncidentStage) -> str:
+    """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
+    if not stage.count or stage.name not in _COUNT_LABELS:
+        return ""
+    return f"{stage.count:,} {_COUNT_LABELS[stage.name][stage.count != 1]}"
+
+
+def detection_time_us(incident: Incident) -> int:
+    """Return the microseconds from a failure until all peers marked the node as dead, or 0 if they
+    never did.
+    """
+    dead = incident.stage("dead")
+    return dead.ended - incident.began if dead.ended and not dead.overtaken else 0
+
+
+def _declared_after(incident: Incident) -> int:
+    """Return the microseconds until the failed node was declared dead, or 0 if not every node
+    marked it as dead.
+
+    In a network split, the first declaration counts, because the declaration reaches the cut-off
+    node's side only after the split heals.
+    """
+    known = detection_time_us(incident)
+    if known and incident.fault == "partition":
+        return incident.stage("dead").began - incident.began
+    return known
+
+
+def summary(incident: Incident, now: int) -> str:
+    if not incident.ended and incident.fault == "partition" and not incident.stage("back").began:
+        return f"unreachable for {duration(now - incident.began)}"
+    if not incident.ended:
+        return f"{incident_state_label(incident)} for {duration(now - _state_since(incident))}"
+    total = duration(incident.ended - incident.began)
+    if incident.false_alarm:
+        noticed = incident.stage("suspected").began
+        return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
+    parts: list[str] = []
+    if declared := _declared_after(incident):
+        parts.append(f"declared dead after {duration(declared)}")
+    if not incident.returned and not incident.interrupted:
+        parts.append(stage_count(incident.stage("rebuilt")))
+        parts.append(f"removed from the ring after {total}")
+    elif incident.interrupted:
+        parts.append(f"rejoined and failed again after {total}")
+    else:
+        away, recovery = outage_and_recovery([incident])
+        parts.append(f"returned after {duration(away)}")
+        parts += hint_outcome_texts([incident])
+        if recovery and incident.stage("one view").ended:
+            parts.append(f"recovered after another {duration(recovery)}")
+    return ", ".join(part for part in parts if part)
+
+
+# --- stage durations in earlier incidents ---------------------------------------------------------
+#
+# An incident is compared with the last `RUNS_MAX` incidents that had the same kind of fault, on any
+# node. Only stages that completed normally count, not those that were skipped, are still open or
+# were superseded by the next stage.
+
+RUNS_MAX: Final = 8
+"""Maximum number of earlier incidents to compare with. A larger number gives steadier statistics
+that adapt more slowly.
+"""
+
+
+class StageDurations(Struct, frozen=True):
+    """Statistics of one stage's duration in earlier incidents, in microseconds."""
+
+    median_us: int
+    """Median duration. For an even count, it is the mean of the two middle values."""
+    least_us: int
+    most_us: int
+    count: int
+    """Number of incidents in which the stage completed."""
+
+
+def comparable_incidents(incidents: Sequence[Incident], incident: Incident) -> list[Incident]:
+    """Return the last `RUNS_MAX` earlier incidents with the same kind of fault, oldest first."""
+    same = [i for i in incidents if i.fault == incident.fault and i.began < incident.began]
+    return sorted(same, key=lambda i: i.began)[-RUNS_MAX:]
+
+
+def stage_durations(runs: Sequence[Incident]) -> dict[StageName, StageDurations]:
+    """Return duration statistics for each stage that completed in the given incidents."""
+    statistics: dict[StageName, StageDurations] = {}
+    for name in STAGES:
+        stages = [run.stage(name) for run in runs]
+        times = sorted(
+            stage.ended - stage.began
+            for stage in stages
+            if stage.began and stage.ended and not stage.skipped and not stage.overtaken
+        )
+        if times:
+            median = (times[(len(times) - 1) // 2] + times[len(times) // 2]) // 2
+            statistics[name] = StageDurations(median, times[0], times[-1], len(times))
+    return statistics
