@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import argparse
+import ast
 import json
 import os
 import shutil
@@ -9,12 +11,16 @@ import subprocess
 import sys
 import sysconfig
 import time
+import zipfile
 from pathlib import Path
 
 import pytest
 
 from masterless import __all__ as public_names
-from tests.client.support import examples
+from masterless import parser
+from tests.client.support import examples, refusing_address
+from tui.cli.errors import EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
+from tui.engines.registry import ENGINES
 
 pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("installed")]
 
@@ -86,6 +92,112 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return build(tmp_path_factory.mktemp("wheel"))
 
 
+@pytest.fixture(scope="module")
+def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the scripts of an environment that has only the wheel and its dependencies."""
+    return install(sys.executable, wheel, tmp_path_factory.mktemp("environment"))
+
+
+def run_installed(bin_: Path, line: str, home: Path) -> subprocess.CompletedProcess[str]:
+    """Run a command line in which HOST:PORT and Erlang's port mapper refuse connections."""
+    (home / ".erlang.cookie").write_text("cookie")
+    (home / ".erlang.cookie").chmod(0o600)
+    with refusing_address() as address:
+        host, _, port = address.partition(":")
+        line = line.replace("HOST:PORT", address).replace("NAME@HOST", f"node@{host}")
+        return subprocess.run(
+            [bin_ / "masterless", *line.split()],
+            cwd=home,
+            env={**users_environment(), "HOME": str(home), "ERL_EPMD_PORT": port},
+            input="",
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+        )
+
+
+@pytest.mark.parametrize("scheme", ENGINES)
+def test_installed_command_tries_to_connect_with_every_url_scheme(
+    scheme: str, installed: Path, tmp_path: Path
+) -> None:
+    ran = run_installed(installed, f"status {scheme}://{ENGINES[scheme].where}", tmp_path)
+    assert ran.returncode == EXIT_UNREACHABLE, ran.stderr
+
+
+ARGUMENTS = {
+    "demo": "--plain --for 1",
+    "up": "1 --stdin-guard",
+    "node": "--name n1 --data n1 --gossip 127.0.0.1:0 --window 127.0.0.1:0 --stdin-guard",
+    "learn": "--list",
+    "talk": "--lint",
+    "inspect": "HOST:PORT --plain",
+    "record": "HOST:PORT new.rec",
+    "replay": "given.rec --export picture.svg",
+    "plan": "HOST:PORT --join n9",
+    "forget": "n1 --at HOST:PORT --yes",
+    "kv": "get key --at HOST:PORT",
+    "room": "HOST:PORT name open",
+    "fault": "heal --at HOST:PORT",
+    "sim": "--check --seed 1 --for 5 --once",
+    "compare": "--architecture masterless --for 14 --json",
+    "pair": "missed-heartbeat --json",
+    "overlay": "",
+    "maelstrom": "echo",
+    "help": "rooms",
+    "completion": "bash",
+}
+"""Arguments that make a command end soon. All other commands take only an address."""
+
+
+def commands() -> list[str]:
+    actions = parser(["--help"], "masterless")._actions
+    return [
+        name for a in actions if isinstance(a, argparse._SubParsersAction) for name in a.choices
+    ]
+
+
+@pytest.mark.parametrize("command", commands())
+def test_every_installed_command_runs(command: str, installed: Path, tmp_path: Path) -> None:
+    shutil.copy(min((ROOT / "talk").rglob("*.rec")), tmp_path / "given.rec")
+    line = f"{command} {ARGUMENTS.get(command, 'HOST:PORT')}"
+    ran = run_installed(installed, line, tmp_path)
+    expected = EXIT_UNREACHABLE if "HOST:PORT" in line else EXIT_OK
+    needs_terminal = command == "overlay"
+    assert ran.returncode == (EXIT_USAGE if needs_terminal else expected), ran.stderr
+
+
+def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path: Path) -> None:
+    """Cover the imports that a command reaches only later, such as those inside functions."""
+    modules: set[str] = set()
+    with zipfile.ZipFile(wheel) as archive:
+        for name in archive.namelist():
+            # The build backend runs only in the build's own environment.
+            if name.endswith(".py") and "/compiled/" not in name:
+                modules |= imported_modules(archive.read(name))
+    assert {"aiohttp", "cassandra.protocol", "plotext"} <= modules
+    own = tuple(f"{package}." for package in SOURCES)
+    program = "import importlib, sys; [importlib.import_module(name) for name in sys.argv[1:]]"
+    foreign = sorted(name for name in modules if not f"{name}.".startswith(own))
+    done(installed / "python", "-c", program, *foreign, cwd=tmp_path, env=users_environment())
+
+
+def imported_modules(source: bytes) -> set[str]:
+    """Return the modules outside the standard library that a file imports."""
+    modules: set[str] = set()
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Import(names=aliases):
+                modules.update(alias.name for alias in aliases)
+            case (
+                ast.ImportFrom(module=str(name))
+                | ast.Call(func=ast.Name(id="import_module"), args=[ast.Constant(value=str(name))])
+            ):
+                modules.add(name)
+    standard = {*sys.stdlib_module_names, "_typeshed"}
+    return {name for name in modules if name.partition(".")[0] not in standard}
+
+
 @pytest.mark.parametrize("python", PYTHONS)
 def test_installed_command_behaves_as_the_readme_describes(
     python: str, wheel: Path, tmp_path: Path
@@ -155,8 +267,10 @@ assert_type(masterless.VERSION, str)
 """
 
 
-def test_a_type_checker_sees_the_types_of_an_installed_copy(wheel: Path, tmp_path: Path) -> None:
-    bin_ = install(sys.executable, wheel, tmp_path / "environment")
+def test_a_type_checker_sees_the_types_of_an_installed_copy(
+    installed: Path, tmp_path: Path
+) -> None:
+    bin_ = installed
     for package in ("cluster", "tui", "talk"):
         assert list(bin_.parent.glob(f"lib/*/site-packages/{package}/py.typed"))
     assert list(bin_.parent.glob("lib/*/site-packages/masterless-stubs/__init__.pyi"))
