@@ -8,9 +8,16 @@ counters rejects replays, as in IPsec (RFC 4303, section 3.4.3), and the boot ID
 that were recorded before a restart. If a datagram has a missing or outdated boot ID, the receiver
 responds with its current ID, and the sender retransmits its last datagram.
 
+Any member can respond with a boot ID, from any address. The sender therefore identifies the receiver
+by a hash of that boot ID and the name of the intended node, which no other node accepts. Earlier
+releases understand only the plain boot ID. A node shows that it understands the hash by starting its
+counter at `FIRST_COUNTER`. The counter is authenticated together with the boot ID, so nobody without
+the secret can make a node's boot appear to be that of an earlier release.
+
 A connection starts with a handshake in which each side sends a random number, and the initiator
 lists the secrets that it knows. The keys are derived from both handshake messages, so the handshake
-can't be replayed or modified.
+can't be replayed or modified. Two nodes then complete the handshake by exchanging their names under
+those keys, before they send any other message (see `cluster.runtime.transport`).
 
 During a rotation, the secret file lists several secrets. The node encrypts with the first and
 decrypts with any of them. It responds to a peer that knows only an older secret with that secret.
@@ -22,6 +29,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from functools import lru_cache
+from hashlib import sha256
 from pathlib import Path
 from struct import Struct as Layout
 from typing import Final
@@ -134,8 +143,10 @@ class Keyring:
         self.speaks_clear, self.takes_clear = lines[0] == CLEAR, CLEAR in lines
         return tuple(Secret(secret) for secret in dict.fromkeys(secrets))
 
-    def datagrams(self, send: Callable[[bytes, SocketAddress], None]) -> DatagramSeal:
-        return DatagramSeal(self, send)
+    def datagrams(
+        self, send: Callable[[bytes, SocketAddress], None], name: str = ""
+    ) -> DatagramSeal:
+        return DatagramSeal(self, send, name)
 
     def link(self, send: Callable[[bytes], None], *, dialled: bool) -> LinkSeal:
         return LinkSeal(self, send, dialled=dialled)
@@ -150,7 +161,7 @@ def _nonce(counter: int) -> bytes:
 BOOT_BYTES: Final = 8
 UNKNOWN_BOOT: Final = bytes(BOOT_BYTES)
 _HEADER: Final = Layout(f">c{ID_BYTES}s{BOOT_BYTES}s{BOOT_BYTES}sQ")
-"""Datagram header: marker byte, secret ID, sender's boot ID, receiver's boot ID and counter."""
+"""Datagram header: marker byte, secret ID, sender's boot ID, receiver ID and counter."""
 DATAGRAM_OVERHEAD: Final = _HEADER.size + TAG_BYTES
 REPLAY_WINDOW: Final = 1_024
 """Size of the replay window, in datagrams. A datagram that is reordered by more than this is
@@ -161,6 +172,16 @@ SESSIONS_MAX: Final = 8_192
 PEERS_MAX: Final = 8_192
 BOOT_RESPONSES_MAX: Final = 256
 """Maximum number of boot ID responses that this node sends between two calls to `refresh`."""
+FIRST_COUNTER: Final = 2**63
+"""Start of the datagram counter. Releases that don't check the receiver's name start at 0."""
+
+
+@lru_cache(maxsize=PEERS_MAX)
+def _receiver_id(boot: bytes, name: str) -> bytes:
+    """Return the header field that addresses one boot of a node. If the name is empty, the field
+    addresses that boot regardless of the node's name.
+    """
+    return sha256(boot + name.encode()).digest()[:BOOT_BYTES] if name else boot
 
 
 class Session:
@@ -198,26 +219,31 @@ class Session:
 class _Peer:
     """The encryption state for the peer at one address."""
 
-    __slots__ = ("boot", "last", "secret")
+    __slots__ = ("boot", "checks_name", "last", "secret")
 
     def __init__(self) -> None:
         self.boot = UNKNOWN_BOOT
+        self.checks_name = False
+        """Whether that boot runs a release that checks the receiver's name."""
         self.secret: Secret | None = None
         """The secret that the peer requested, or None to use the keyring's first secret."""
-        self.last = b""
-        """Plaintext of the last datagram sent, which is retransmitted if the peer couldn't accept
-        it.
+        self.last: tuple[bytes, str, bytes, Secret] | None = None
+        """Plaintext, recipient, boot ID and secret of the last datagram, which is retransmitted
+        once if the peer couldn't accept it.
         """
 
 
 class DatagramSeal:
-    """Encryption and decryption of one node's datagrams."""
+    """Encryption and decryption of the datagrams of the node `name`."""
 
-    def __init__(self, ring: Keyring, send: Callable[[bytes, SocketAddress], None]) -> None:
+    def __init__(
+        self, ring: Keyring, send: Callable[[bytes, SocketAddress], None], name: str = ""
+    ) -> None:
+        self._name = name
         self._keyring = ring
         self._send = send
         self._boot = os.urandom(BOOT_BYTES)
-        self._counter = 0
+        self._counter = FIRST_COUNTER
         self._ciphers: dict[bytes, AESGCM] = {}
         """Ciphers for outgoing datagrams, by secret ID."""
         self._sessions: dict[tuple[bytes, bytes], Session] = {}
@@ -237,18 +263,22 @@ class DatagramSeal:
             for peer in self._peers.values():
                 peer.secret = None
 
-    def seal(self, data: bytes, place: SocketAddress) -> bytes:
+    def seal(self, data: bytes, place: SocketAddress, recipient: str = "") -> bytes:
+        """Encrypt a datagram for the node `recipient`, or for any node at `place` if it is empty."""
         if self._keyring.speaks_clear:
             return data
         peer = self._get_peer(place)
-        peer.last = data
-        return self._encrypt(peer.secret or self._keyring.first, peer.boot, data)
+        secret = peer.secret or self._keyring.first
+        peer.last = data, recipient, peer.boot, secret
+        receiver = _receiver_id(peer.boot, recipient) if peer.checks_name else peer.boot
+        return self._encrypt(secret, receiver, data)
 
     def open(self, data: bytes, place: SocketAddress) -> bytes | None:
-        """Decrypt a datagram, or return None if it only served to exchange boot IDs.
+        """Decrypt a datagram, or return None if it only announces a boot ID or is meant for another
+        boot or node.
 
-        Raise `SealError` if the datagram is unencrypted, uses an unknown secret, is corrupt or is a
-        replay.
+        Raise `SealError` if the datagram is unencrypted, uses an unknown secret, is corrupt, is a
+        replay or comes from this node.
         """
         if data[:1] != DATAGRAM_MARK and self._keyring.takes_clear:
             return data
@@ -270,31 +300,34 @@ class DatagramSeal:
             raise SealError(
                 "sent data that cannot be decrypted with the cluster secret", "damaged"
             ) from None
-        if receiver != self._boot:
+        if sender == self._boot:
+            raise SealError("returned a packet that this node sent", "reflected")
+        if receiver != _receiver_id(self._boot, self._name) and receiver != self._boot:
             self._send_boot_id(data, place, secret, sender)
             return None
         if session is None:
             session = self._start_session(secret_id, sender, cipher)
         if not session.is_new(counter):
             raise SealError("sent a replayed packet", "replayed")
-        return self._accept_plaintext(plaintext, place, secret, sender)
-
-    def _accept_plaintext(
-        self, plaintext: bytes, place: SocketAddress, secret: Secret, sender: bytes
-    ) -> bytes | None:
         peer = self._get_peer(place)
-        if plaintext:
-            peer.boot = sender
-            if secret is self._keyring.first:
-                peer.secret = None
-            return plaintext
-        # An empty datagram means that the peer rejected the last one. Its header gives the boot ID
-        # and the secret to use.
-        if (peer.boot, peer.secret or self._keyring.first) != (sender, secret):
-            peer.boot, peer.secret = sender, secret
-            if peer.last:
-                self._send(self._encrypt(secret, sender, peer.last), place)
-        return None
+        peer.boot, peer.checks_name = sender, counter > FIRST_COUNTER
+        if not plaintext:
+            # The peer rejected a datagram. The header gives the boot ID and the secret to use.
+            peer.secret = secret
+            self._retransmit(peer, place)
+            return None
+        if secret is self._keyring.first:
+            peer.secret = None
+        return plaintext
+
+    def _retransmit(self, peer: _Peer, place: SocketAddress) -> None:
+        """Send the last datagram again, unless it already had the peer's boot ID and secret."""
+        if peer.last is not None:
+            data, recipient, boot, secret = peer.last
+            if (boot, secret) != (peer.boot, peer.secret):
+                sealed = self.seal(data, place, recipient)
+                peer.last = None
+                self._send(sealed, place)
 
     def _start_session(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> Session:
         if len(self._sessions) >= SESSIONS_MAX:
@@ -373,6 +406,11 @@ class LinkSeal:
     def ready(self) -> bool:
         """Whether data can be sent. The initiator must first receive the peer's handshake message."""
         return self._clear or self._send_cipher is not None
+
+    @property
+    def encrypted(self) -> bool:
+        """Whether the handshake has produced keys."""
+        return self._send_cipher is not None
 
     @property
     def revoked(self) -> bool:

@@ -33,7 +33,9 @@ class MalformedMessageError(ValueError):
     """The received bytes aren't a valid message."""
 
 
-SealErrorCode = Literal["", "unencrypted", "other-secret", "no-secret", "damaged", "replayed"]
+SealErrorCode = Literal[
+    "", "unencrypted", "other-secret", "no-secret", "damaged", "replayed", "reflected"
+]
 
 
 class SealError(MalformedMessageError):

@@ -234,7 +234,7 @@ class Driver:
         self._links: PeerLinks | None = None
         self._keyring = ring
         self._reachability = Reachability()
-        self._datagrams = Datagrams(self, self._faults, ring, self._reachability)
+        self._datagrams = Datagrams(self, self._faults, ring, self._reachability, name)
         self._server: asyncio.Server | None = None
         self._timers = Timers(self._on_timer)
         self._listeners = TopicListeners(config.spread, self._on_listener_closed)

@@ -16,6 +16,9 @@ incoming traffic within `KEEPALIVE_INTERVAL_S`, with a `Hello` if it has nothing
 connection that gets no response for `RESPONSE_TIMEOUT_US` is closed and redialled. TCP keepalive
 does the same for an idle connection.
 
+On an encrypted connection, the handshake ends with a `Hello` in each direction, which authenticates
+the names of both nodes. A packet is then sent only if it is meant for the node at the other end.
+
 A node also dials every probed peer that sends datagrams but has no connection, so that
 `Reachability` detects a blocked TCP port before a client's request fails.
 """
@@ -36,7 +39,7 @@ from cluster.config import CLIENT_FRAME_BYTES_MAX, PACKET_BYTES_MAX, SECOND
 from cluster.effects import Response
 from cluster.facts import DropReason
 from cluster.inputs import Received, Requested, RequestId
-from cluster.membership.members import Address, NodeId
+from cluster.membership.members import NOBODY, Address, NodeId
 from cluster.messages import (
     KINDS,
     ClientAnswer,
@@ -46,6 +49,7 @@ from cluster.messages import (
     Message,
     Packet,
     Ping,
+    PushPull,
     ReadResponse,
     Refusal,
     ReplicaRead,
@@ -129,10 +133,11 @@ class Datagrams(asyncio.DatagramProtocol):
         faults: TransportFaults,
         ring: Keyring | None = None,
         reachability: Reachability | None = None,
+        name: NodeId = NOBODY,
     ) -> None:
         self._reachability = reachability or Reachability()
         self._listener = listener
-        self._seal = None if ring is None else ring.datagrams(self._put_sealed)
+        self._seal = None if ring is None else ring.datagrams(self._put_sealed, name)
         self._faults = faults
         self.bytes_out = 0
         """Bytes sent since the caller last reset this counter."""
@@ -164,13 +169,14 @@ class Datagrams(asyncio.DatagramProtocol):
                 return
             delay_us = faults.delay_for_packet_us(to, address, stream=False)
             if delay_us:
-                asyncio.get_running_loop().call_later(delay_us / 1e6, self._put, data, destination)
+                loop = asyncio.get_running_loop()
+                loop.call_later(delay_us / 1e6, self._put, data, destination, to)
                 return
-        self._put(data, destination)
+        self._put(data, destination, to)
 
-    def _put(self, data: bytes, destination: tuple[str, int]) -> None:
+    def _put(self, data: bytes, destination: tuple[str, int], to: NodeId) -> None:
         self._put_sealed(
-            data if self._seal is None else self._seal.seal(data, destination), destination
+            data if self._seal is None else self._seal.seal(data, destination, to), destination
         )
 
     def _put_sealed(self, data: bytes, destination: tuple[str, int]) -> None:
@@ -220,7 +226,9 @@ class Datagrams(asyncio.DatagramProtocol):
                 return
             packet = decode(plaintext)
         except SealError as error:
-            listener.rejected("secret", source, CodedDetail(str(error), error.code))
+            # A node receives its own datagrams if it has taken over a dead member's address.
+            reason = "unknown" if error.code == "reflected" else "secret"
+            listener.rejected(reason, source, CodedDetail(str(error), error.code))
             return
         except MalformedMessageError as error:
             if self._seal is None and data[:1] == DATAGRAM_MARK:
@@ -353,6 +361,8 @@ class FramedStream(asyncio.Protocol):
         self._seal: LinkSeal | None = None
         self.source = ""
         """The remote address of the socket."""
+        self.peer_name = NOBODY
+        """The authenticated name of the node at the other end. Empty without encryption."""
         self.opened = 0
         """Time when the connection was established, in microseconds."""
         self.used = False
@@ -583,6 +593,10 @@ class FramedStream(asyncio.Protocol):
         return frames
 
     @property
+    def encrypted(self) -> bool:
+        return self._seal is not None and self._seal.encrypted
+
+    @property
     def revoked(self) -> bool:
         """Whether the connection is encrypted with a secret that has been revoked."""
         return self._seal is not None and self._seal.revoked
@@ -635,7 +649,8 @@ class PeerLink:
         """Whether a frame has arrived since the last periodic check."""
         self.not_before = 0
         """Earliest time for the next connection attempt after a failure."""
-        self.queue: list[bytes] = []
+        self.queue: list[tuple[bytes, NodeId]] = []
+        """Frames that wait for a connection, each with its `_required_recipient`."""
         self._queued_bytes = 0
         self._dials_first = ours < address
 
@@ -665,19 +680,21 @@ class PeerLink:
         """
         return self.dialled if self.accepted is not None and not self._dials_first else None
 
-    def enqueue(self, framed: bytes) -> bool:
+    def enqueue(self, framed: bytes, recipient: NodeId = NOBODY) -> bool:
         """Queue a frame until a connection is established. Return False if the queue is full."""
         if self._queued_bytes + len(framed) > QUEUE_BYTES_MAX:
             return False
-        self.queue.append(framed)
+        self.queue.append((framed, recipient))
         self._queued_bytes += len(framed)
         return True
 
-    def take_queue(self) -> list[bytes]:
-        """Remove and return all queued frames."""
+    def take_queue(self, name: NodeId = NOBODY) -> list[bytes]:
+        """Empty the queue, and return its frames. If `name` is given, omit the frames that are
+        meant for another node.
+        """
         queue, self.queue = self.queue, []
         self._queued_bytes = 0
-        return queue
+        return [framed for framed, to in queue if not name or to in (name, NOBODY)]
 
     def _choose(self) -> None:
         first, second = self.dialled, self.accepted
@@ -742,6 +759,40 @@ class LinkEvents(PacketReceiver, Protocol):
         ...
 
 
+def _required_recipient(to: NodeId, packet: Packet) -> NodeId:
+    """Return the only node that may receive a packet, or `NOBODY` if any member may.
+
+    A push/pull request is meant for whichever member has the address now. Nodes that have exchanged
+    their addresses find each other in this way.
+    """
+    return NOBODY if type(packet.body) is PushPull and not packet.body.answer else to
+
+
+class _Introduction:
+    """The `FrameReader` of a dialled, encrypted connection until the peer has sent its name."""
+
+    def __init__(self, events: PacketReceiver) -> None:
+        self._events = events
+        self.received: list[memoryview] = []
+        self.finished = asyncio.Event()
+
+    def frames(self, stream: FramedStream, frames: list[memoryview]) -> None:
+        if not self.received:
+            with suppress(MalformedMessageError):
+                stream.peer_name = decode(frames[0]).sender
+            if not stream.peer_name:
+                self.nonsense(stream, "unknown", "did not identify itself as a node")
+                stream.abort()
+        self.received += frames
+        self.finished.set()
+
+    def nonsense(self, stream: FramedStream, reason: DropReason, detail: str) -> None:
+        self._events.rejected(reason, stream.source, detail)
+
+    def ended(self, _stream: FramedStream) -> None:
+        self.finished.set()
+
+
 class PeerLinks:
     """The manager of all TCP connections of one node."""
 
@@ -791,13 +842,18 @@ class PeerLinks:
         self._identity = packet.identity
         faults = self._faults
         stream = peer.stream
-        if stream is not None and not faults.active:
-            stream.write(packet)
-            return
+        if stream is not None:
+            if stream.peer_name and stream.peer_name != to and _required_recipient(to, packet):
+                detail = f"outgoing packet for {to} dropped: {stream.peer_name} has this address"
+                self._events.rejected("unknown", address, detail)
+                return
+            if not faults.active:
+                stream.write(packet)
+                return
         framed = encode_frame(packet)
         self.sent_bytes.add(packet, len(framed))
         if stream is None:
-            if peer.enqueue(framed) and not peer.dialling:
+            if peer.enqueue(framed, _required_recipient(to, packet)) and not peer.dialling:
                 self._dial(peer)
         elif faults.is_cut(peer.name, address, "out"):
             self._events.rejected(
@@ -891,6 +947,7 @@ class PeerLinks:
             await asyncio.sleep(wait_us / 1e6)
         try:
             stream = await self._attempt(peer)
+            received = await self._introduce(stream)
         except OSError as error:
             reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
             self._on_dial_failed(
@@ -901,7 +958,7 @@ class PeerLinks:
             LOG.exception("could not connect to %s because of an internal error:", peer.address)
             self._on_dial_failed(peer, "closed", check_only=check_only)
         else:
-            self._on_dial_succeeded(peer, stream)
+            self._on_dial_succeeded(peer, stream, received)
 
     async def _attempt(self, peer: PeerLink) -> FramedStream:
         """Connect to a peer. Retry once if `on_peer_datagram` cancels the first attempt."""
@@ -965,19 +1022,39 @@ class PeerLinks:
             raise ConnectionRefusedError
         return stream
 
-    def _on_dial_succeeded(self, peer: PeerLink, stream: FramedStream) -> None:
+    async def _introduce(self, stream: FramedStream) -> list[memoryview]:
+        """Send this node's `Hello`. If the connection is encrypted, wait for the peer's `Hello`,
+        and return the frames that have arrived.
+        """
+        stream.write(self._greeting())
+        if stream.closed or not stream.encrypted:
+            return []
+        introduction = stream.reader = _Introduction(self._events)
+        try:
+            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+                await introduction.finished.wait()
+        except BaseException:
+            stream.abort()
+            raise
+        stream.reader = self
+        return introduction.received
+
+    def _on_dial_succeeded(
+        self, peer: PeerLink, stream: FramedStream, received: list[memoryview]
+    ) -> None:
         peer.dialling = False
         if stream.closed:
             self._on_dial_failed(peer, "closed")
             return
         self._assign_stream(stream, peer)
         peer.add(stream, dialled=True)
-        stream.write(self._greeting())
         cut = self._is_cut_from(peer)
-        for framed in peer.take_queue():
+        for framed in peer.take_queue(stream.peer_name):
             if not cut:
                 stream.write(framed)
         self._watch_spare(peer)
+        if received:
+            self.frames(stream, received)
 
     def _on_dial_failed(
         self, peer: PeerLink, reason: LossReason, error: str = "", *, check_only: bool = False
@@ -986,7 +1063,7 @@ class PeerLinks:
         peer.not_before = clock.now() + DIAL_AGAIN_US
         if peer.stream is not None:
             # The peer has connected in the meantime, so send the queued frames on that connection.
-            for framed in peer.take_queue():
+            for framed in peer.take_queue(peer.stream.peer_name):
                 peer.stream.write(framed)
             return
         dropped = peer.take_queue()
@@ -1117,6 +1194,8 @@ class PeerLinks:
             stream.abort()
             return
         peer.name = name
+        if stream.encrypted:
+            stream.peer_name = name
         peer.answers = hello.answers
         stream.compound = hello.compound
         self._assign_stream(stream, peer)

@@ -1,15 +1,16 @@
-"""Tests of rotating the cluster secret while one node is paused."""
+"""Tests of real nodes with a cluster secret: rotation, upgrades and changes of address."""
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import urllib.error
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from time import monotonic, sleep
 from typing import Any
@@ -19,22 +20,33 @@ import pytest
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 
 OLD, NEW, OTHER = ("old " * 8, "new " * 8, "another " * 4)
+ROOT = Path(__file__).parents[2]
+NAMES = ("n1", "n2", "n3")
 
 
 class RunningNode:
     """A node with its own secret file, as on a separate host."""
 
-    def __init__(self, path: Path, name: str, secret: str, seeds: tuple[str, ...]) -> None:
+    def __init__(
+        self,
+        path: Path,
+        name: str,
+        secret: str,
+        seeds: tuple[str, ...],
+        gossip: str = "127.0.0.1:0",
+        program: Path = ROOT,
+    ) -> None:
+        self.name = name
         self.secret = path / f"{name}.secret"
         self.secret.write_text(secret)
         self.said = path / f"{name}.err"
         command = [sys.executable, "-m", "cluster", "--name", name, "--data", str(path / name)]
-        command += ["--stdin-guard", "--secret-file", str(self.secret)]
+        command += ["--stdin-guard", "--secret-file", str(self.secret), "--gossip", gossip]
         for seed in seeds:
             command += ["--join", seed]
         with self.said.open("wb") as errors:
             self.process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors
+                command, cwd=program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors
             )
         assert self.process.stdout is not None
         self.ready: dict[str, Any] = json.loads(self.process.stdout.readline())
@@ -54,6 +66,12 @@ class RunningNode:
         members = json.loads(self.ask("/snapshot")[1])["payload"]["members"]
         return {m["claim"]["name"] for m in members if m["claim"]["state"] == 0}
 
+    def received(self, kind: str) -> int:
+        """Return how many messages of one kind the node has received."""
+        metric = rf'^masterless_messages_received_total{{.*kind="{kind}".*}} (\d+)'
+        found = re.search(metric, self.ask("/metrics")[1].decode(), re.MULTILINE)
+        return int(found[1]) if found else 0
+
     def end(self) -> None:
         self.process.kill()
         self.process.communicate()
@@ -64,6 +82,85 @@ def until(condition: Callable[[], bool]) -> None:
     while not condition():
         assert monotonic() < deadline
         sleep(0.05)
+
+
+@pytest.fixture
+def nodes() -> Iterator[list[RunningNode]]:
+    running: list[RunningNode] = []
+    yield running
+    for node in running:
+        node.end()
+
+
+def start_cluster(nodes: list[RunningNode], path: Path, program: Path = ROOT) -> None:
+    for name in NAMES:
+        seeds = tuple(node.ready["gossip"] for node in nodes)
+        nodes.append(RunningNode(path, name, OLD, seeds, program=program))
+
+
+def wait_until_connected(nodes: list[RunningNode]) -> None:
+    """Wait until every pair of nodes communicates directly, over both TCP and UDP."""
+    names = {node.name for node in nodes}
+    until(lambda: all(node.alive() >= names for node in nodes))
+    for node in nodes:
+        until(lambda n=node: n.ask(f"/kv/{monotonic()}?w=3&pw=3", b"1")[0] in (200, 201))
+
+    def probes_succeed_directly() -> bool:
+        indirect = [node.received("pingreq") for node in nodes]
+        for node, acks in [(node, node.received("ack")) for node in nodes]:
+            until(lambda n=node, before=acks: n.received("ack") >= before + 2 * len(nodes))
+        return indirect == [node.received("pingreq") for node in nodes]
+
+    until(probes_succeed_directly)
+
+
+@pytest.mark.parametrize("release", ["72649a08", "0dc9d3c8"])
+def test_rolling_upgrade_and_rollback_with_a_secret(
+    release: str, nodes: list[RunningNode], tmp_path: Path
+) -> None:
+    archive = subprocess.run(
+        ("git", "-C", ROOT, "archive", release, "cluster"), capture_output=True, check=False
+    )
+    if archive.returncode:
+        pytest.skip(f"NOT TESTED: an upgrade from {release} needs the history of this repository")
+    subprocess.run(("tar", "-xC", tmp_path), input=archive.stdout, check=True)
+    start_cluster(nodes, tmp_path, program=tmp_path)
+    wait_until_connected(nodes)
+    assert nodes[0].ask("/kv/before?w=3", b"1")[0] in (200, 201)
+    for index, program in ((0, ROOT), (1, ROOT), (2, ROOT), (0, tmp_path)):
+        old = nodes.pop(index)
+        old.end()
+        nodes.insert(index, RunningNode(tmp_path, old.name, OLD, (), old.ready["gossip"], program))
+        wait_until_connected(nodes)
+        assert nodes[index].ask("/kv/before?r=3") == (200, b"1")
+    assert not any("secret" in node.said.read_text() for node in nodes)
+
+
+def test_nodes_without_seeds_reconnect_after_exchanging_addresses(
+    nodes: list[RunningNode], tmp_path: Path
+) -> None:
+    start_cluster(nodes, tmp_path)
+    wait_until_connected(nodes)
+    addresses = [node.ready["gossip"] for node in nodes]
+    while nodes:
+        nodes.pop().end()
+    for name, gossip in zip(NAMES, addresses[1:] + addresses[:1], strict=True):
+        nodes.append(RunningNode(tmp_path, name, OLD, (), gossip))
+    wait_until_connected(nodes)
+
+
+def test_new_node_joins_at_the_address_of_a_dead_member(
+    nodes: list[RunningNode], tmp_path: Path
+) -> None:
+    start_cluster(nodes, tmp_path)
+    wait_until_connected(nodes)
+    dead = nodes.pop()
+    dead.end()
+    nodes.append(
+        RunningNode(tmp_path, "n4", OLD, (nodes[0].ready["gossip"],), dead.ready["gossip"])
+    )
+    until(lambda: all(node.alive() == {"n1", "n2", "n4"} for node in nodes))
+    wait_until_connected(nodes)
 
 
 def test_secret_rotates_while_a_node_is_paused_and_other_secrets_are_rejected(

@@ -42,7 +42,7 @@ class Exchange:
         greeting = Hello(address, answers=True, compound=compound)
         hello = Packet("test", self.name, 1, 0, 0, traced=False, body=greeting)
         self.links = PeerLinks(address, hello, self, self.faults, ring)
-        self.datagrams = Datagrams(self, self.faults, ring)
+        self.datagrams = Datagrams(self, self.faults, ring, name=self.name)
         self.server: asyncio.Server | None = None
 
     # --- Driver interface ----------------------------------------------------------------------

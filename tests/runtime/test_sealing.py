@@ -1,22 +1,26 @@
-"""Tests of packet encryption: authentication, replay protection and secret rotation."""
+"""Tests of packet encryption: authentication, recipients, replays and secret rotation."""
 
 from __future__ import annotations
 
 import asyncio
 import os
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
+from random import Random
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from cluster.api.client import PeerClient
 from cluster.encryption import (
     DATAGRAM_OVERHEAD,
     RECORD_BYTES_MAX,
     REPLAY_WINDOW,
+    TAG_BYTES,
     DatagramSeal,
     Keyring,
     LinkSeal,
@@ -25,11 +29,12 @@ from cluster.encryption import (
     SocketAddress,
 )
 from cluster.facts import DropReason
-from cluster.messages import Refusal
+from cluster.membership.members import NOBODY, NodeId
+from cluster.messages import PushPull, Refusal
 from cluster.runtime.transport import FramedStream
 from cluster.wire import SealError
 from tests.runtime.failures import raises_kind
-from tests.runtime.linked_nodes import exchanges
+from tests.runtime.linked_nodes import exchanges, ping
 from tests.runtime.soon import soon
 
 OLD, NEW = b"an old secret of 32 characters..", b"a new secret of 32 characters..."
@@ -55,10 +60,10 @@ class Wire:
         def send(data: bytes, place: SocketAddress) -> None:
             self.carry(number, place[1], data)
 
-        self.seals[number] = secrets.datagrams(send)
+        self.seals[number] = secrets.datagrams(send, f"n{number}")
 
     def say(self, number: int, to: int, what: bytes) -> None:
-        self.carry(number, to, self.seals[number].seal(what, ("", to)))
+        self.carry(number, to, self.seals[number].seal(what, ("", to), f"n{to}"))
 
     def carry(self, number: int, to: int, data: bytes) -> None:
         self.sent.append((number, to, data))
@@ -102,6 +107,95 @@ def test_replayed_datagrams_are_rejected_even_after_a_restart(tmp_path: Path) ->
     wire.taken.clear()
     wire.say(0, 1, b"to the new boot")
     assert wire.taken == [(1, b"to the new boot")]
+
+
+def test_reflected_datagram_is_rejected(tmp_path: Path) -> None:
+    notices: list[bytes] = []
+    seal = ring(tmp_path / "s", OLD).datagrams(lambda data, _: notices.append(data), "n0")
+    for recipient in ("n1", "n0", ""):
+        with pytest.raises(SealError) as raised:
+            seal.open(seal.seal(b"packet", ("", 1), recipient), ("", 1))
+        assert raised.value.code == "reflected"
+    assert not notices
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_misrouted_datagram_is_accepted_only_by_its_recipient(tmp_path: Path, seed: int) -> None:
+    """The network delivers any earlier datagram to any node, from any source, and nodes restart."""
+    rng, secrets = Random(seed), ring(tmp_path / "s", OLD)
+    sent: list[bytes] = []
+    accepted: list[bytes] = []
+
+    def boot(number: int) -> DatagramSeal:
+        return secrets.datagrams(lambda data, _: sent.append(data), f"n{number}")
+
+    seals = [boot(number) for number in range(3)]
+    for step in range(2_000):
+        node, other = rng.sample(range(3), 2)
+        if rng.random() < 0.01:
+            seals[node] = boot(node)
+        elif not sent or rng.random() < 0.1:
+            sent.append(seals[node].seal(b"%d %d" % (other, step), ("", other), f"n{other}"))
+        else:
+            with suppress(SealError):
+                if opened := seals[node].open(rng.choice(sent[-3:]), ("", other)):
+                    assert opened.startswith(b"%d " % node)
+                    accepted.append(opened)
+    assert len(accepted) > 10
+
+
+def test_notice_from_another_node_does_not_cause_a_duplicate(tmp_path: Path) -> None:
+    secrets = ring(tmp_path / "s", OLD)
+    wire = Wire(secrets, secrets)
+    wire.say(0, 1, b"first")
+    first = wire.sent[0][2]
+    wire.say(0, 1, b"second")
+    notices: list[bytes] = []
+    secrets.datagrams(lambda data, _: notices.append(data), "n2").open(first, ("", 0))
+    wire.carry(1, 0, notices[0])
+    wire.say(0, 1, b"third")
+    assert wire.taken == [(1, b"first"), (1, b"second"), (1, b"third")]
+
+
+def test_counter_cannot_be_changed_to_that_of_an_earlier_release(tmp_path: Path) -> None:
+    secrets = ring(tmp_path / "s", OLD)
+    wire = Wire(secrets, secrets)
+    wire.say(0, 1, b"packet")
+    notice = bytearray(wire.sent[1][2])
+    notice[DATAGRAM_OVERHEAD - TAG_BYTES - 8] ^= 0x80
+    wire.carry(1, 0, bytes(notice))
+    assert wire.refused == ["damaged"]
+
+
+async def test_node_at_the_address_of_another_receives_only_packets_for_any_member(
+    tmp_path: Path,
+) -> None:
+    secrets, absent = ring(tmp_path / "s", OLD), NodeId("n3")
+    async with exchanges("n1", "n2", rings={"n1": secrets, "n2": secrets}) as (a, b):
+        # The rounds use a new connection, an established one, and one that the receiver dialled.
+        for sender, receiver in ((a, b), (a, b), (b, a)):
+            receiver.packets.clear()
+            request = replace(ping(sender.name, 2), body=PushPull((), answer=False))
+            response = replace(ping(sender.name, 0), body=PushPull((), answer=True))
+            sender.links.send(absent, receiver.address, ping(sender.name, 0))
+            sender.links.send(absent, receiver.address, response)
+            sender.links.send(NOBODY, receiver.address, ping(sender.name, 1))
+            sender.links.send(absent, receiver.address, request)
+            sender.send(receiver, 3)
+            await soon(lambda r=receiver: 3 in r.numbers)
+            for to, number in ((absent, 0), (absent, 0), (receiver.name, 4), (NOBODY, 5)):
+                sender.datagrams.send(to, receiver.address, ping(sender.name, number))
+                await soon(lambda r=receiver, n=number: not n or n in r.numbers)
+            assert receiver.numbers == [1, 2, 3, 4, 5]
+
+
+async def test_datagram_to_the_own_address_is_not_reported_as_a_wrong_secret(
+    tmp_path: Path,
+) -> None:
+    async with exchanges("n1", rings={"n1": ring(tmp_path / "s", OLD)}) as (node,):
+        node.datagrams.send(NodeId("n2"), node.address, ping(node.name, 1))
+        await soon(lambda: node.rejections or node.packets)
+        assert node.rejections == [("unknown", node.address)]
 
 
 @given(st.permutations(range(1, 40)), st.integers(0, 2**40))

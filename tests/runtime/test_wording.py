@@ -110,6 +110,7 @@ def secret_messages(path: Path) -> Iterator[str]:
     yield error_text(SealError, receiver.open, b"unencrypted", place)
     yield error_text(SealError, receiver.open, sealed, place)
     yield error_text(SealError, sender.open, sealed + b"!", place)
+    yield error_text(SealError, sender.open, sealed, place)
     yield NO_SECRET_HERE
 
 
