@@ -1,1 +1,1 @@
-"""The subcommands of `masterless`, grouped into modules by topic."""
+"""The command line: the parser, the subcommands and the layout of their output."""

@@ -22,7 +22,7 @@ from tui.cli.cluster_queries import NodeRecords
 from tui.cli.text.incidents_text import incidents, incidents_text
 from tui.cli.text.status_text import to_json
 
-COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
+COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py")]
 
 
 def test_healthy_cluster_has_no_incidents() -> None:

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 VERDICT = 1
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 pytestmark = [
     pytest.mark.real,

@@ -59,5 +59,5 @@ def test_new_disks_are_an_alarm_only_if_keys_may_be_lost() -> None:
 
 
 def test_each_reason_of_the_exit_code_is_documented() -> None:
-    page = (Path(__file__).parents[3] / "docs/reference/status.md").read_text("utf-8")
+    page = (Path(__file__).parents[4] / "docs/reference/status.md").read_text("utf-8")
     assert [word for word in WORDS if f"| `{word}` |" not in page] == []
