@@ -19,7 +19,7 @@ from tui.keys import (
 )
 from tui.names import Action, ScreenName
 from tui.scene import Scene
-from tui.status.text.external_systems import engine_info, reports
+from tui.status.state.system import engine_info, reports
 
 
 class FooterAction(NamedTuple):

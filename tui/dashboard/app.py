@@ -56,8 +56,8 @@ from tui.scene import Scene
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.start import paint_start
+from tui.status.state.system import engine_info
 from tui.status.stories.story_selection import EMPTY_SELECTION, keep_stories
-from tui.status.text.external_systems import engine_info
 from tui.view.key_operation import KeyOperation, KeyStore, describe_operation, mark_label
 from tui.view.model import ClusterView, Simulated
 

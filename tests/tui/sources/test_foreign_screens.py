@@ -32,7 +32,8 @@ from tui.screens.ring import screen as ring
 from tui.screens.rooms import screen as rooms
 from tui.sources.poll_facts import PollDiffer
 from tui.status.health.verdict import verdict
-from tui.status.text.external_systems import reports, unavailable_reason
+from tui.status.state.system import reports
+from tui.status.text.external_systems import unavailable_reason
 from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]

@@ -56,8 +56,9 @@ from tui.status.state.coverage import (
     state_of,
 )
 from tui.status.state.observed import group_agreement_text, group_nodes, group_state
+from tui.status.state.system import engine_info, reports
 from tui.status.text.event_log import disk_cause
-from tui.status.text.external_systems import engine_info, reports, with_advice
+from tui.status.text.external_systems import with_advice
 from tui.status.text.finding_text import describe
 from tui.view.format import counted, joined, source_label
 from tui.view.model import ClusterView, EventLine, NodeView

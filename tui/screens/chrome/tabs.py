@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame, Hit
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
-from tui.status.text.external_systems import reports
+from tui.status.state.system import reports
 from tui.view.model import ClusterView
 
 BAR: Final = "bar.bg"

@@ -30,7 +30,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import fit, paint_chrome
 from tui.screens.glossary import explained_words, meaning
 from tui.screens.panels.wrapping import wrap
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 
 NAME: Final = 11
 """Width in columns of the architecture names."""

@@ -18,8 +18,8 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.event_list import is_own, merged_rows, paint_rows
 from tui.screens.panels.parts import filtered_lines, hidden
 from tui.screens.panels.stages import recent_incident
+from tui.status.state.system import engine_info
 from tui.status.text.event_rows import EventRow, highlights, line_sentence
-from tui.status.text.external_systems import engine_info
 from tui.view.format import NAME, counted, duration
 from tui.view.model import EVENTS_MAX, EventLine, Memo
 

@@ -28,7 +28,7 @@ from tui.screens.glossary import (
 )
 from tui.screens.glossary.entry import E, Explanation, Words, explain, meaning
 from tui.screens.glossary.figures import MOST, about_node
-from tui.status.text.external_systems import reports
+from tui.status.state.system import reports
 
 __all__ = [
     "CLOCK",

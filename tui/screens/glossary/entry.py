@@ -10,7 +10,8 @@ from cluster.snapshot import ReportedFigure
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.status.state.coverage import common_ring
-from tui.status.text.external_systems import engine_info, unavailable_reason
+from tui.status.state.system import engine_info
+from tui.status.text.external_systems import unavailable_reason
 
 Words = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""

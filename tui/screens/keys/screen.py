@@ -35,7 +35,8 @@ from tui.status.details.key_detail import (
 )
 from tui.status.state.coverage import common_ring, node_state
 from tui.status.state.placement import Location, locate_key
-from tui.status.text.external_systems import engine_info, unavailable_reason
+from tui.status.state.system import engine_info
+from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import StatusLine, counted, latency, listed, running_duration
 from tui.view.key_operation import describe_operation, shorten
 from tui.view.model import CopyRelation, Inspection, KeyCopy, KeyReading

@@ -14,7 +14,7 @@ from tui.screens.chrome.painter import fit
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import visible_names
 from tui.status.state.agreement import agreement
-from tui.status.text.external_systems import engine_info, reports
+from tui.status.state.system import engine_info, reports
 from tui.view.format import age, counted, duration
 from tui.view.model import Disagreement, NodeView
 from tui.view.series import bucketed, fill_gaps, longest_gap

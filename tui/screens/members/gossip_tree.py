@@ -23,8 +23,8 @@ from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import GossipForecast, gossip_forecast
 from tui.status.state.agreement import Agreement, agreement, suspected_by_majority
+from tui.status.state.system import engine_info, has_suspect_state, never_responded
 from tui.status.text.event_log import belief_text
-from tui.status.text.external_systems import engine_info, has_suspect_state, never_responded
 from tui.view.format import counted, duration, latency, listed
 from tui.view.model import Belief, Memo
 from tui.view.series import Series

@@ -19,7 +19,7 @@ from tui.screens.members.gossip_tree import (
 )
 from tui.screens.observed.groups import paint_groups, roomy_rows
 from tui.screens.panels.matrix_tiles import FIXED_ROWS, paint_matrix_panel
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 
 _SIDE_BY_SIDE_WIDTH: Final = 100
 _SIDE_WIDTH_MIN: Final = 44

@@ -23,7 +23,7 @@ from tui.status.details.node_detail import (
     rooms_of,
 )
 from tui.status.state.agreement import agreement
-from tui.status.text.external_systems import reports
+from tui.status.state.system import reports
 from tui.view.format import age, counted, duration, listed
 from tui.view.model import NodeView
 from tui.view.text_width import text_width

@@ -15,7 +15,7 @@ from tui.scene import Scene
 from tui.screens.node.data_panel import Field, paint_fields
 from tui.status.details import node_detail
 from tui.status.state.agreement import is_live
-from tui.status.text.external_systems import engine_info, reports
+from tui.status.state.system import engine_info, reports
 from tui.view.format import short_number
 from tui.view.model import NodeView, Sample
 from tui.view.series import Series, common_scale, node_series

@@ -19,7 +19,7 @@ from tui.screens.panels.members_table import LATE_US
 from tui.screens.panels.parts import state_glyph
 from tui.status.details.node_detail import LinkTraffic, link_traffic
 from tui.status.state.agreement import is_live
-from tui.status.text.external_systems import reports
+from tui.status.state.system import reports
 from tui.view.format import age, counted
 from tui.view.model import NodeView
 

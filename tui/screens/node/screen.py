@@ -31,8 +31,8 @@ from tui.screens.observed.ranges import paint_node_rings_panel
 from tui.screens.panels.event_list import is_own, paint_rows
 from tui.status.details.node_detail import node_sentence
 from tui.status.state.agreement import is_live
+from tui.status.state.system import engine_info, reports
 from tui.status.text.event_rows import merge_lines
-from tui.status.text.external_systems import engine_info, reports
 from tui.view.format import age
 from tui.view.model import EventLine, NodeView
 from tui.view.text_width import text_width

@@ -16,7 +16,7 @@ from tui.screens.panels.parts import matches_filter
 from tui.screens.panels.stages import RECENT_US
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import stage_progress
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.view.format import counted, duration
 
 ROLES: Final[dict[StageState, str]] = {

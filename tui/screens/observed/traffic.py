@@ -14,7 +14,7 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.observed.table import Cell, Column, paint_table
 from tui.screens.panels.ring_state import node_labels
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.view.format import counted, short_number, size
 from tui.view.text_width import clip
 

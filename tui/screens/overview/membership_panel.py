@@ -29,7 +29,7 @@ from tui.screens.panels.members_table import (
 )
 from tui.screens.panels.parts import filtered_nodes, hidden, paint_master_mark
 from tui.status.state.agreement import is_live
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.view.format import counted, duration
 from tui.view.text_width import text_width
 

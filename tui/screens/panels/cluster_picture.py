@@ -44,7 +44,7 @@ from tui.status.state.placement import (
     ring_health,
     slot_range,
 )
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.view.format import counted, share_of_keys, short_number
 from tui.view.model import Memo
 

@@ -28,7 +28,8 @@ from tui.status.state.coverage import (
     refuses_writes,
     replicas_per_member,
 )
-from tui.status.text.external_systems import engine_info, nodes_not_replicating, remedies
+from tui.status.state.system import engine_info, nodes_not_replicating
+from tui.status.text.external_systems import remedies
 from tui.status.text.incident_text import audit_was_early
 from tui.view.format import counted, duration, joined
 from tui.view.model import Belief, Memo, NodeView

@@ -18,7 +18,7 @@ from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import Agreement, agreement, differs
 from tui.status.state.coverage import has_left
 from tui.status.state.member_views import matching_views, seen_alive_by
-from tui.status.text.external_systems import engine_info, has_suspect_state
+from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import cut_name, listed, short_names
 from tui.view.model import NodeView
 from tui.view.text_width import clip, clip_end, text_width

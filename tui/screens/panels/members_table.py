@@ -34,7 +34,7 @@ from tui.status.state.coverage import (
     replicas_per_member,
     state_of,
 )
-from tui.status.text.external_systems import engine_info, reports
+from tui.status.state.system import engine_info, reports
 from tui.view.format import age, short_names, short_number
 from tui.view.model import NodeView
 from tui.view.series import common_scale, mean, node_series, operations, recent, slowest_us

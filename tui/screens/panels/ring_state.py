@@ -15,7 +15,7 @@ from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import NodeState, StateName, common_ring, node_states
 from tui.status.state.placement import Location, fallbacks, locate_key, locate_partition
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.view.format import short_names
 from tui.view.model import Memo
 

@@ -27,7 +27,8 @@ from tui.names import Action
 from tui.scene import Scene
 from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import DEAD, REMOVED, agreement
-from tui.status.text.external_systems import engine_info, has_suspect_state, with_advice
+from tui.status.state.system import engine_info, has_suspect_state
+from tui.status.text.external_systems import with_advice
 from tui.status.text.incident_text import found_silent
 from tui.view.format import counted, duration, joined
 from tui.view.model import Memo, NodeView

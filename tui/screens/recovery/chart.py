@@ -49,7 +49,7 @@ from tui.status.details.metrics import gossip_limit_us
 from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.observed import stage_progress
-from tui.status.text.external_systems import engine_info, has_suspect_state, reports
+from tui.status.state.system import engine_info, has_suspect_state, reports
 from tui.status.text.incident_text import StageDurations, comparable_incidents, stage_durations
 from tui.view.format import counted, duration, joined
 from tui.view.model import MOMENT_US, ClusterSample

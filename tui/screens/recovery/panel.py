@@ -56,7 +56,7 @@ from tui.screens.panels.stages import (
 from tui.status.health.alarms import required_action_texts
 from tui.status.state.agreement import agreement
 from tui.status.state.observed import stage_progress
-from tui.status.text.external_systems import has_suspect_state
+from tui.status.state.system import has_suspect_state
 from tui.status.text.incident_text import outage_and_recovery
 from tui.status.text.statements import capitalized
 from tui.view.format import duration

@@ -31,7 +31,7 @@ from tui.screens.panels.stages import (
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.chart import incident_cause, paint_chart, stage_note, whole_parts
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.status.text.incident_text import comparable_incidents, summary, what_happened
 from tui.view.format import counted, duration
 

@@ -17,7 +17,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.state.agreement import watched
 from tui.status.state.placement import partitions_by_node, partitions_led
-from tui.status.text.external_systems import nodes_not_replicating, reports
+from tui.status.state.system import nodes_not_replicating, reports
 from tui.status.text.finding_text import headline
 from tui.view.format import counted, duration, joined, size
 from tui.view.model import NodeView

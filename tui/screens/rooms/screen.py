@@ -26,7 +26,7 @@ from tui.screens.rooms.room_panels import paint_moves_panel, paint_room_list, pa
 from tui.status.health.rooms import LINGER_US, RoomCell, RoomMark, check_rooms, lanes, moving_now
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import has_left, state_of
-from tui.status.text.external_systems import reports
+from tui.status.state.system import reports
 from tui.view.format import counted, short_names, short_number
 
 # --- lanes ----------------------------------------------------------------------------------------

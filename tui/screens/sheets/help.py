@@ -17,7 +17,7 @@ from tui.screens.chrome.footer import plainly
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
 from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
-from tui.status.text.external_systems import engine_info, has_suspect_state
+from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import counted
 
 _ABOUT: Final[dict[ScreenName, str]] = {

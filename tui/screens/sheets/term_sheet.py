@@ -12,7 +12,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.glossary import current_value
 from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
 from tui.status.state.observed import count_of, ring_name, shown_ring
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.terms import TERM_NAMES, Term, look_up, not_found
 
 _WIDTH_MAX: Final = 88

@@ -14,7 +14,7 @@ from tui.status.health.checks import lost_disks, nodes_with_failing_api
 from tui.status.health.findings import findings
 from tui.status.state.agreement import agreement
 from tui.status.state.legacy_findings import is_legacy
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.status.text.finding_text import describe, headline
 from tui.status.text.statements import long_text
 from tui.view.format import joined

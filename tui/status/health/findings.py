@@ -29,8 +29,9 @@ from tui.status.health.situation import (
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import gone, partitions_by_replica_count
 from tui.status.state.observed import skipped_text
+from tui.status.state.system import engine_info
 from tui.status.text.event_log import clock_text
-from tui.status.text.external_systems import JOIN_DATA, diverged_data, engine_info
+from tui.status.text.external_systems import JOIN_DATA, diverged_data
 from tui.status.text.incident_text import accusations, audit_was_early
 from tui.status.text.statements import REPLICA_CODES, capitalized, identity, present, statement
 from tui.view.format import Tone, counted, duration, joined

@@ -10,7 +10,7 @@ from tui.status.health.verdict import verdict
 from tui.status.health.voter_checks import awaited_founders
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.status.text.statements import with_verb
 from tui.view.format import counted, duration, joined
 from tui.view.model import ClusterView

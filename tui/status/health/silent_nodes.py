@@ -11,7 +11,7 @@ from typing import Final
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import NodeId
 from tui.status.state.agreement import Agreement
-from tui.status.text.external_systems import engine_info
+from tui.status.state.system import engine_info
 from tui.status.text.incident_text import not_noticed_text, refuses_connections
 from tui.status.text.statements import agreeing, statement, with_verb
 from tui.view.format import Tone, counted, duration, joined

@@ -26,8 +26,9 @@ from tui.status.health.secrets import lone_node_secret_mismatch
 from tui.status.health.silent_nodes import lone_node_clause, silent_clause
 from tui.status.state.agreement import Agreement, is_live, sides, watched
 from tui.status.state.coverage import Shortfall, common_ring, serves, shortfall, without_replica
+from tui.status.state.system import engine_info, nodes_not_replicating
 from tui.status.text.event_log import belief_text, fault_text
-from tui.status.text.external_systems import engine_info, nodes_not_replicating, recent_starts_text
+from tui.status.text.external_systems import recent_starts_text
 from tui.status.text.incident_text import (
     cannot_reach,
     filling_clause,

@@ -18,7 +18,7 @@ from cluster.membership.members import NodeId
 from tui.status.health.checks import MEMBER_STATES, member_state_text
 from tui.status.health.findings import Assessment, assess
 from tui.status.state.agreement import agreement
-from tui.status.text.external_systems import FIRST_POLLS_US, first_poll_at
+from tui.status.state.system import FIRST_POLLS_US, first_poll_at
 from tui.status.text.finding_text import describe_within
 from tui.status.text.statements import REPLICA_CODES, long_text, short_text, statement
 from tui.view.format import NAME, Span, StatusLine, duration, joined

@@ -7,7 +7,7 @@ cases for particular systems.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,12 +18,11 @@ from cluster.facts import Fact, MemberChanged
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import EngineInfo, ReportedFigure, RingTable
+from tui.status.state.system import engine_info
 from tui.status.text.finding_text import describe
 from tui.view.format import Phrase, joined
-from tui.view.model import Belief, ClusterView, NodeView
+from tui.view.model import Belief, ClusterView
 
-FIRST_POLLS_US: Final = 5_000_000
-"""Time after the first poll in which a problem can be found that began before it."""
 UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
     "ring": "{} has no ring, because its members own no partitions.",
     "keys": "{} doesn't report a key count.",
@@ -51,28 +50,6 @@ HOME_METRICS: Final[tuple[ReportedFigure, ...]] = (
     "rooms",
 )
 """The metrics that the home screen shows if the cluster reports them."""
-
-
-def engine_info(view: ClusterView) -> EngineInfo | None:
-    """Return the name and capabilities of an external system, or None for a masterless cluster."""
-    return engine_info_of(view.nodes)
-
-
-def engine_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
-    """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
-    return next((node.telling for node in nodes.values() if node.telling is not None), None)
-
-
-def has_suspect_state(view: ClusterView) -> bool:
-    """Return whether the nodes mark a peer as suspect before they declare it dead."""
-    engine = engine_info(view)
-    return engine is None or engine.suspects
-
-
-def reports(view: ClusterView, what: ReportedFigure) -> bool:
-    """Return whether the cluster reports the given metric."""
-    engine = engine_info(view)
-    return engine is None or what in engine.tells
 
 
 def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
@@ -118,25 +95,6 @@ def trouble_text(trouble: Finding, age: str = "") -> str:
     no owner".
     """
     return describe(trouble, age)
-
-
-def first_poll_at(view: ClusterView) -> int:
-    """Return the time of the oldest snapshot of a node, or 0 if no node has responded."""
-    return min((node.told_from for node in view.nodes.values() if node.told_from), default=0)
-
-
-def never_responded(view: ClusterView, name: NodeId) -> bool:
-    """Return whether a node of an external system has failed every poll since the first."""
-    node = view.nodes.get(name)
-    if node is None or node.reported_at or not node.silent_at:
-        return False
-    return node.silent_at <= first_poll_at(view) + FIRST_POLLS_US
-
-
-def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
-    """Return the nodes that are missing data and are not replicating it."""
-    findings = (finding for finding in view.troubles if finding.code == "copies-missing")
-    return frozenset(name for finding in findings for name in finding.nodes)
 
 
 JOIN_DATA: Final = "to join the data"

@@ -24,14 +24,14 @@ from cluster.faults import FAULTS
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
 from tui.status.state.agreement import Agreement, is_live
-from tui.status.text.external_systems import (
+from tui.status.state.system import (
     FIRST_POLLS_US,
     engine_info,
     first_poll_at,
     has_suspect_state,
     never_responded,
-    role,
 )
+from tui.status.text.external_systems import role
 from tui.status.text.statements import capitalized, hints_waiting, present, statement, with_verb
 from tui.view.format import Tone, counted, duration, joined, listed
 from tui.view.model import ClusterView, NodeView
