@@ -241,34 +241,10 @@ def add_arguments(parser: ArgumentParser) -> None:
 
 
 def options_from_args(args: Namespace) -> NodeOptions:
-    return NodeOptions(
-        name=args.name,
-        data=args.data,
-        gossip=args.gossip,
-        window=args.window,
-        join=tuple(args.join),
-        advertise=args.advertise,
-        advertise_window=args.advertise_window,
-        profile=args.profile,
-        cluster=args.cluster,
-        partitions=args.partitions,
-        replicas=args.replicas,
-        allow_faults=args.allow_faults,
-        stdin_guard=args.stdin_guard,
-        public=args.public,
-        secret_file=args.secret_file,
-        token_file=args.token_file,
-        tls_cert=args.tls_cert,
-        tls_key=args.tls_key,
-        seed=args.seed,
-        architecture=args.architecture,
-        founders=tuple(filter(None, args.founders.split(","))),
-        queue=args.queue,
-        log=args.log,
-        keep_places=args.keep_places,
-        rooms=args.rooms,
-        restored=getattr(args, "restored", False),
-    )
+    values = {k: v for k, v in vars(args).items() if k in NodeOptions.__struct_fields__}
+    values["join"] = tuple(args.join)
+    values["founders"] = tuple(filter(None, args.founders.split(",")))
+    return NodeOptions(**values)
 
 
 def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
@@ -296,7 +272,7 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
     if options.stdin_guard:
         die_with_parent()
     try:
-        config = _build_config(options)
+        config = build_config(options)
         absolute_options = replace(options, data=str(Path(options.data).absolute()))
         with node_log(options.name, _open_log_file(options.log)):
             try:
@@ -314,10 +290,7 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
         return 2 if isinstance(error, WrongCallError) else 1
 
 
-# --- Option validation ---------------------------------------------------------------------------
-
-
-def _build_config(options: NodeOptions) -> Config:
+def build_config(options: NodeOptions) -> Config:
     """Validate the options and return the node's configuration, or raise `WrongCallError`."""
     from msgspec.structs import replace
 
@@ -450,9 +423,6 @@ def _check_remote_addresses(options: NodeOptions) -> None:
             f"cannot advertise the wildcard address {advertised}. {advice}.",
             kind="wildcard-address",
         )
-
-
-# --- Startup and shutdown ------------------------------------------------------------------------
 
 
 class _Security(Struct, frozen=True):

@@ -87,7 +87,7 @@ def _corruption_message(path: Path) -> str:
     )
 
 
-def _classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
+def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     """Convert an LMDB exception to a `StoreError`. LMDB provides the errno only in the message
     text.
     """
@@ -101,20 +101,30 @@ def _classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     return StoreError(message, kind="directory-unusable")
 
 
+def open_environment(path: Path) -> tuple[lmdb.Environment, Any, Any, Any]:
+    """Open the data file, and return it with its tables of records, hints and metadata."""
+    try:
+        on_disk = path / "data.mdb"
+        used = on_disk.stat().st_size if on_disk.exists() else 0
+        env = lmdb.Environment(
+            str(path),
+            map_size=max(MAP_BYTES, used * 2),
+            max_dbs=3,
+            max_spare_txns=4,
+            readahead=False,
+        )
+        extend_truncated_file(path, env)
+        return env, env.open_db(b"records"), env.open_db(b"hints"), env.open_db(b"meta")
+    except OSError as error:
+        raise classify_os_error(path, error) from None
+    except lmdb.Error as error:
+        raise classify_lmdb_error(path, error) from None
+
+
 def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
     """Return the message for an error that prevents opening the store."""
-    return str(_classify_lmdb_error(path, error))
+    return str(classify_lmdb_error(path, error))
 
-
-# Storage layout.
-#
-# LMDB limits keys to 511 bytes, but a masterless key can have 1,024. Each record is therefore
-# stored under its partition and the hash of its key, and the value contains the full key. Scans run
-# in hash order, which is sufficient because the last key of a page determines where the next page
-# starts.
-#
-# LMDB has no checksums, so every value is prefixed with one. A value with a wrong checksum is
-# treated as absent.
 
 Table = dict[bytes, bytes | None]
 """Pending writes to one table, by database key. A value of None deletes the key."""
@@ -245,6 +255,108 @@ of twenty records writes few more pages than a commit of ten.
 COMMIT_DELAY_MAX_S: Final = 0.005
 
 
+class DiskHealth:
+    """The current error of a data directory. `wake` schedules a function on the event loop."""
+
+    def __init__(self, path: Path, wake: Callable[[Callable[[], None]], object]) -> None:
+        self._path = path
+        self._wake = wake
+        self._file = str(path / "data.mdb")
+        self._opened = os.stat(self._file)
+        self._missing_file_error, self._file_checked_at = "", 0
+        """Error message if the data file is missing, and the time of the latest check."""
+        self._disk_full_error = ""
+        self._write_error, self._refused_bytes, self._refused_at = "", 0, 0
+        """Reason, largest size and latest time of the writes that were rejected although the disk
+        has free space, for example because of a quota.
+        """
+        self._probed_at = 0
+
+    def commit_succeeded(self, written: int) -> None:
+        if self._write_error and (
+            written >= self._refused_bytes or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
+        ):
+            self._write_error, self._refused_bytes = "", 0
+
+    def commit_failed(self, written: int, reason: str) -> None:
+        if reason not in (self._disk_full_error, self._missing_file_error):
+            self._write_error, self._refused_at = reason, clock.now()
+            self._refused_bytes = max(self._refused_bytes, written, 1)
+
+    def describe(self, error: Exception) -> str:
+        """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
+        if self._missing_file_error or self._has_space():
+            return str(error)
+        self._disk_full_error = (
+            f"{DISK_FULL}: free some space on the data volume of {self._path.name}"
+        )
+        return self._disk_full_error
+
+    def _has_space(self) -> bool:
+        try:
+            disk = os.statvfs(self._path)
+        except FileNotFoundError:
+            return True  # A missing directory is reported separately.
+        return disk.f_bavail * disk.f_frsize >= FULL_BYTES
+
+    def check_data_file(self) -> str:
+        """Check that the open data file still exists at its path. Return an error message if it
+        doesn't, or "" otherwise.
+
+        A deleted or unmounted file still accepts writes, but they are lost when the process exits.
+        """
+        self._file_checked_at = clock.now()
+        try:
+            exists = os.path.samestat(self._opened, os.stat(self._file))
+        except (FileNotFoundError, NotADirectoryError):
+            exists = False
+        except OSError:
+            exists = True  # The state is unknown. The next write reports any disk error.
+        self._missing_file_error = "" if exists else (
+            f"the data directory is gone: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
+        )  # fmt: skip
+        return self._missing_file_error
+
+    @property
+    def last_error(self) -> str:
+        """The current storage error, or "" if there is none.
+
+        An error is reported while the data file is missing, while the disk is full, and after a
+        rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
+        """
+        if clock.now() - self._file_checked_at > FILE_CHECK_INTERVAL_US:
+            self.check_data_file()
+        if self._missing_file_error:
+            return self._missing_file_error
+        if self._disk_full_error and self._has_space():
+            self._disk_full_error = ""
+        quiet_since = max(self._refused_at, self._probed_at)
+        if self._write_error and clock.now() - quiet_since > PROBE_US:
+            self._probed_at = clock.now()
+            threading.Thread(target=self._probe, name="probe", daemon=True).start()
+        return self._disk_full_error or self._write_error
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the most recent storage error was caused by a full disk."""
+        return bool(self._disk_full_error) and not self._missing_file_error
+
+    def _probe(self) -> None:
+        """Test whether the disk now accepts a write as large as the one that failed.
+
+        This method runs in its own thread. The test is needed to clear the error, because the
+        failed write might never be retried.
+        """
+        refused_at = self._refused_at
+
+        def clear_error() -> None:
+            if self._refused_at == refused_at:
+                self._write_error, self._refused_bytes = "", 0
+
+        if can_file_grow(self._path / "data.mdb", self._refused_bytes):
+            self._wake(clear_error)
+
+
 class Store:
     """A node's persistent storage. Commits run in a background thread, and all other operations run
     in the thread that opened the store.
@@ -257,17 +369,14 @@ class Store:
             self.identity = claim_directory(
                 path, Identity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
-            self._env = self._open()
+            self._env, self._records, self._hints, self._meta = open_environment(path)
             self._counts = self._count_keys(partitions)
         except BaseException:
             # Release the directory lock, regardless of why opening failed.
             os.close(self._lock)
             raise
         self.epoch = self.identity.epoch
-        self._file = str(path / "data.mdb")
-        self._opened = os.stat(self._file)
-        self._missing_file_error, self._file_checked_at = "", 0
-        """Error message if the data file is missing, and the time of the latest check."""
+        self._health = DiskHealth(path, self._call_in_loop)
         self._commits = 0
         self.synced_commits = 0
         """The value of `commits` after the latest durable commit, or 0 before the first. The commit thread sets it."""
@@ -291,14 +400,8 @@ class Store:
         self._commit_scheduled = False
         """Whether a commit is already scheduled on the event loop."""
         self._persisted: Callable[[int], None] = lambda _token: None
-        self._refused: Callable[[int, str], None] = lambda _token, _describe_commit_error: None
-        self._disk_full_error = ""
-        self._write_error, self._refused_bytes, self._refused_at = "", 0, 0
-        """Reason, largest size and latest time of the writes that were rejected although the disk
-        has free space, for example because of a quota.
-        """
-        self._probed_at = 0
-        self._on_corruption: OnDamage = lambda _kind, _partition, _count_keys: None
+        self._refused: Callable[[int, str], None] = lambda _token, _reason: None
+        self._on_corruption: OnDamage = lambda _kind, _partition, _count: None
         self.bytes_written = 0
         """Bytes of keys and values that were committed since the caller last reset this counter."""
         self._corrupt_keys: set[bytes] = set()
@@ -352,6 +455,14 @@ class Store:
         # The count may already include the commit in progress, which is not durable yet.
         self._commits = max(self._commits, written - (self._committing is not None))
         return self._commits
+
+    @property
+    def last_error(self) -> str:
+        return self._health.last_error
+
+    @property
+    def is_full(self) -> bool:
+        return self._health.is_full
 
     def close(self) -> None:
         """Commit the queued writes, close the database and unlock the data directory."""
@@ -455,11 +566,7 @@ class Store:
         self._close_reader()
         self._committing = None
         self.bytes_written += batch.written
-        if self._write_error and (
-            batch.written >= self._refused_bytes
-            or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
-        ):
-            self._write_error, self._refused_bytes = "", 0
+        self._health.commit_succeeded(batch.written)
         if self._later is not None and len(batch.tokens) >= COMMIT_DELAY_WRITES_MIN:
             self._commit_scheduled = True
             self._later(min(COMMIT_DELAY_FACTOR * batch.took_s, COMMIT_DELAY_MAX_S), self._commit)
@@ -469,9 +576,7 @@ class Store:
             self._persisted(batch.tokens[-1])
 
     def _on_commit_failed(self, batch: Batch, reason: str) -> None:
-        if reason not in (self._disk_full_error, self._missing_file_error):
-            self._write_error, self._refused_at = reason, clock.now()
-            self._refused_bytes = max(self._refused_bytes, batch.written, 1)
+        self._health.commit_failed(batch.written, reason)
         failed_batches = (batch, self._queued)
         self._queued = Batch()
         self._committing = None
@@ -507,85 +612,10 @@ class Store:
                 else:
                     self._call_in_loop(self._on_commit_failed, batch, str(error))
             except (lmdb.Error, OSError) as error:
-                self._call_in_loop(
-                    self._on_commit_failed, batch, self._describe_commit_error(error)
-                )
+                self._call_in_loop(self._on_commit_failed, batch, self._health.describe(error))
             else:
                 batch.took_s = time.thread_time() - started
                 self._call_in_loop(self._on_committed, batch)
-
-    def _describe_commit_error(self, error: Exception) -> str:
-        """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
-        if self._missing_file_error or self._has_space():
-            return str(error)
-        self._disk_full_error = (
-            f"{DISK_FULL}: free some space on the data volume of {self._path.name}"
-        )
-        return self._disk_full_error
-
-    def _has_space(self) -> bool:
-        try:
-            disk = os.statvfs(self._path)
-        except FileNotFoundError:
-            return True  # A missing directory is reported separately.
-        return disk.f_bavail * disk.f_frsize >= FULL_BYTES
-
-    def _check_data_file(self) -> str:
-        """Check that the open data file still exists at its path. Return an error message if it
-        doesn't, or "" otherwise.
-
-        A deleted or unmounted file still accepts writes, but they are lost when the process exits.
-        """
-        self._file_checked_at = clock.now()
-        try:
-            exists = os.path.samestat(self._opened, os.stat(self._file))
-        except (FileNotFoundError, NotADirectoryError):
-            exists = False
-        except OSError:
-            exists = True  # The state is unknown. The next write reports any disk error.
-        self._missing_file_error = "" if exists else (
-            f"the data directory is gone: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
-        )  # fmt: skip
-        return self._missing_file_error
-
-    @property
-    def last_error(self) -> str:
-        """The current storage error, or "" if there is none.
-
-        An error is reported while the data file is missing, while the disk is full, and after a
-        rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
-        """
-        if clock.now() - self._file_checked_at > FILE_CHECK_INTERVAL_US:
-            self._check_data_file()
-        if self._missing_file_error:
-            return self._missing_file_error
-        if self._disk_full_error and self._has_space():
-            self._disk_full_error = ""
-        quiet_since = max(self._refused_at, self._probed_at)
-        if self._write_error and clock.now() - quiet_since > PROBE_US:
-            self._probed_at = clock.now()
-            threading.Thread(target=self._probe, name="probe", daemon=True).start()
-        return self._disk_full_error or self._write_error
-
-    @property
-    def is_full(self) -> bool:
-        """Whether the most recent storage error was caused by a full disk."""
-        return bool(self._disk_full_error) and not self._missing_file_error
-
-    def _probe(self) -> None:
-        """Test whether the disk now accepts a write as large as the one that failed.
-
-        This method runs in its own thread. The test is needed to clear the error, because the
-        failed write might never be retried.
-        """
-        refused_at = self._refused_at
-
-        def clear_error() -> None:
-            if self._refused_at == refused_at:
-                self._write_error, self._refused_bytes = "", 0
-
-        if can_file_grow(self._path / "data.mdb", self._refused_bytes):
-            self._call_in_loop(clear_error)
 
     def _call_in_loop(self, callback: Callable[..., None], *args: object) -> None:
         if self._wake is None:
@@ -603,7 +633,7 @@ class Store:
         }
         meta: Table = {key: None if v is None else add_checksum(v) for key, v in batch.meta.items()}
         tables = ((self._records, records), (self._hints, batch.hints), (self._meta, meta))
-        if error_message := self._check_data_file():
+        if error_message := self._health.check_data_file():
             raise OSError(error_message)
         if not any(table for _, table in tables):
             return
@@ -698,9 +728,7 @@ class Store:
                     more = cursor.next()
                 else:
                     break
-                if (
-                    row is not None and row.key
-                ):  # An empty key would restart the next page from the beginning.
+                if row is not None and row.key:  # An empty key would restart the scan.
                     records.append((row.key, row.record))
                     size += cost
         if corrupt_keys:
@@ -711,9 +739,7 @@ class Store:
         try:
             if self._reader is None:
                 self._reader = self._env.begin(self._records)
-            row: Any = self._reader.get(
-                db_key
-            )  # The result is bytes, because buffers are disabled.
+            row: Any = self._reader.get(db_key)  # This is bytes, because buffers are disabled.
             return row
         except lmdb.Error:
             self._close_reader()  # A transaction is unusable after an error.
@@ -746,9 +772,7 @@ class Store:
                         continue
                     yield hint.target, hint.partition, hint.key, hint.at
         except lmdb.Error:
-            self._on_corruption(
-                "hint", -1, 1
-            )  # A page is corrupt, so the remaining hints are unreadable.
+            self._on_corruption("hint", -1, 1)  # A corrupt page hides the remaining hints.
 
     def meta(self, name: str) -> bytes | None:
         """Return a value stored with `PutMeta`. Return None if it is missing, or b"" if it is
@@ -765,29 +789,6 @@ class Store:
             return b""
         return None if stored is None else strip_checksum(stored) or b""
 
-    # --- opening -------------------------------------------------------------------------------
-
-    def _open(self) -> lmdb.Environment:
-        try:
-            on_disk = self._path / "data.mdb"
-            used = on_disk.stat().st_size if on_disk.exists() else 0
-            env = lmdb.Environment(
-                str(self._path),
-                map_size=max(MAP_BYTES, used * 2),
-                max_dbs=3,
-                max_spare_txns=4,
-                readahead=False,
-            )
-            extend_truncated_file(self._path, env)
-            self._records = env.open_db(b"records")
-            self._hints = env.open_db(b"hints")
-            self._meta = env.open_db(b"meta")
-        except OSError as error:
-            raise classify_os_error(self._path, error) from None
-        except lmdb.Error as error:
-            raise _classify_lmdb_error(self._path, error) from None
-        return env
-
     def _count_keys(self, partitions: int) -> dict[int, int]:
         counts = dict.fromkeys(range(partitions), 0)
         try:
@@ -796,7 +797,7 @@ class Store:
                     partition = int.from_bytes(db_key[:2], "big")
                     counts[partition] = counts.get(partition, 0) + 1
         except lmdb.Error as error:
-            raise _classify_lmdb_error(self._path, error) from None
+            raise classify_lmdb_error(self._path, error) from None
         return counts
 
 

@@ -93,12 +93,6 @@ from cluster.runtime.transport_faults import Direction, TransportFault, Transpor
 if TYPE_CHECKING:
     from cluster.encryption import Keyring
 
-# All timers of a node share one heap, and the event loop wakes up only for the earliest.
-#
-# Timers are set and cancelled thousands of times per second but rarely fire, so cancellation only
-# removes the key. A stale heap entry is dropped when it reaches the top, or when most entries are
-# stale.
-
 STALE_SLACK: Final = 256
 
 

@@ -659,11 +659,6 @@ def _ignore(_response: Response) -> None:
     """Discard the response to a request whose result is not needed."""
 
 
-# The process entry point.
-#
-# A single thread runs a `select` loop. Standard output carries only protocol messages. Diagnostics
-# go to standard error, which Maelstrom saves in a file for each node.
-
 CHUNK_BYTES: Final = 1_048_576
 
 

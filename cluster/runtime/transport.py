@@ -28,7 +28,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Literal, Protocol, Self, cast
 from weakref import WeakSet
@@ -104,6 +104,8 @@ class CodedDetail(str):
 
 
 NO_SECRET_HERE: Final = CodedDetail("uses a cluster secret, but this node has none", "no-secret")
+OUTGOING_CUT: Final = "outgoing packet dropped by an injected cut"
+INCOMING_CUT: Final = "incoming packet dropped by an injected cut"
 
 
 class PacketReceiver(Protocol):
@@ -158,9 +160,7 @@ class Datagrams(asyncio.DatagramProtocol):
         faults = self._faults
         if faults.active:
             if faults.is_cut(to, address, "out"):
-                self._listener.rejected(
-                    "cut", to or address, "outgoing packet dropped by an injected cut"
-                )
+                self._listener.rejected("cut", to or address, OUTGOING_CUT)
                 return
             if faults.should_drop(to, address):
                 self._listener.rejected(
@@ -239,9 +239,7 @@ class Datagrams(asyncio.DatagramProtocol):
         faults = self._faults
         if faults.active:
             if faults.is_cut(packet.sender, source, "in"):
-                listener.rejected(
-                    "cut", packet.sender or source, "incoming packet dropped by an injected cut"
-                )
+                listener.rejected("cut", packet.sender or source, INCOMING_CUT)
                 return
             if faults.should_drop(packet.sender, source):
                 listener.rejected(
@@ -442,9 +440,6 @@ class FramedStream(asyncio.Protocol):
 
     def write_answer(self, framed: bytes) -> None:
         """Queue a frame that doesn't require a response from the peer."""
-        self._put(framed)
-
-    def _put(self, framed: bytes) -> None:
         if not self._out:
             self._loop.call_soon(self._flush)
         self._out.append(framed)
@@ -485,6 +480,16 @@ class FramedStream(asyncio.Protocol):
             self.closed = True
             self._transport.abort()
 
+    def reject(self, reason: DropReason, detail: str) -> None:
+        """Report invalid data to the reader, and abort the connection."""
+        self.reader.nonsense(self, reason, detail)
+        self.abort()
+
+    def abort_if_unanswered(self, timeout_us: int) -> None:
+        if 0 < self.unanswered < clock.now() - timeout_us:
+            self.silent = True
+            self.abort()
+
     def _release(self) -> None:
         now = clock.now()
         while self._delayed_frames:
@@ -494,7 +499,7 @@ class FramedStream(asyncio.Protocol):
                 return
             self._delayed_frames.popleft()
             self._waiting_bytes -= len(framed)
-            self._put(framed)
+            self.write_answer(framed)
             if not self.unanswered:
                 self.unanswered = now
 
@@ -553,10 +558,9 @@ class FramedStream(asyncio.Protocol):
             return
         except MalformedMessageError as error:
             if self._seal is None and data.startswith(GREETING):
-                self.reader.nonsense(self, "secret", NO_SECRET_HERE)
+                self.reject("secret", NO_SECRET_HERE)
             else:
-                self.reader.nonsense(self, "oversized", str(error))
-            self.abort()
+                self.reject("oversized", str(error))
             return
         if frames:
             self.reader.frames(self, frames)
@@ -650,7 +654,7 @@ class PeerLink:
         self.not_before = 0
         """Earliest time for the next connection attempt after a failure."""
         self.queue: list[tuple[bytes, NodeId]] = []
-        """Frames that wait for a connection, each with its `_required_recipient`."""
+        """Frames that wait for a connection, each with the only node that may receive it."""
         self._queued_bytes = 0
         self._dials_first = ours < address
 
@@ -679,6 +683,19 @@ class PeerLink:
         It isn't needed if there is also an incoming connection, and both nodes prefer that one.
         """
         return self.dialled if self.accepted is not None and not self._dials_first else None
+
+    def close_spare_when_idle(self) -> None:
+        if (spare := self.spare()) is not None:
+            asyncio.get_running_loop().call_later(IDLE_S, self._close_spare, spare)
+
+    def _close_spare(self, stream: FramedStream) -> None:
+        if stream.closed or self.spare() is not stream:
+            return
+        if stream.used:
+            stream.used = False
+            self.close_spare_when_idle()
+        else:
+            stream.close()
 
     def enqueue(self, framed: bytes, recipient: NodeId = NOBODY) -> bool:
         """Queue a frame until a connection is established. Return False if the queue is full."""
@@ -771,8 +788,8 @@ def _required_recipient(to: NodeId, packet: Packet) -> NodeId:
 class _Introduction:
     """The `FrameReader` of a dialled, encrypted connection until the peer has sent its name."""
 
-    def __init__(self, events: PacketReceiver) -> None:
-        self._events = events
+    def __init__(self, next_reader: FrameReader) -> None:
+        self.next_reader = next_reader
         self.received: list[memoryview] = []
         self.finished = asyncio.Event()
 
@@ -781,16 +798,163 @@ class _Introduction:
             with suppress(MalformedMessageError):
                 stream.peer_name = decode(frames[0]).sender
             if not stream.peer_name:
-                self.nonsense(stream, "unknown", "did not identify itself as a node")
-                stream.abort()
+                stream.reject("unknown", "did not identify itself as a node")
         self.received += frames
         self.finished.set()
 
     def nonsense(self, stream: FramedStream, reason: DropReason, detail: str) -> None:
-        self._events.rejected(reason, stream.source, detail)
+        self.next_reader.nonsense(stream, reason, detail)
 
     def ended(self, _stream: FramedStream) -> None:
         self.finished.set()
+
+
+async def _await_handshake(stream: FramedStream, step: Awaitable[object]) -> None:
+    try:
+        async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+            await step
+    except BaseException:
+        stream.abort()
+        raise
+
+
+class Dialler:
+    """Opens a node's outgoing connections. `greeting` returns the node's encoded `Hello`."""
+
+    def __init__(
+        self,
+        new_stream: Callable[[], FramedStream],
+        greeting: Callable[[], bytes],
+        faults: TransportFaults,
+    ) -> None:
+        self._new_stream = new_stream
+        self._greeting = greeting
+        self._faults = faults
+        self._attempts: dict[PeerLink, tuple[int, asyncio.Task[FramedStream]]] = {}
+        """The start time and task of each connection attempt in progress."""
+
+    async def connect(self, peer: PeerLink) -> tuple[FramedStream, list[memoryview]]:
+        """Connect to a peer, and return the connection and the frames that have already arrived."""
+        stream = await self._attempt(peer)
+        stream.write(self._greeting())
+        if stream.closed or not stream.encrypted:
+            return stream, []
+        introduction = stream.reader = _Introduction(stream.reader)
+        await _await_handshake(stream, introduction.finished.wait())
+        stream.reader = introduction.next_reader
+        return stream, introduction.received
+
+    def restart_if_stuck(self, name: NodeId, address: Address) -> None:
+        """Restart a connection attempt that seems to have lost its SYN packet. TCP would retransmit
+        that packet only after one second, when the attempt times out.
+        """
+        for peer, (started_at, attempt) in self._attempts.items():
+            if peer.name == name or peer.address == address:
+                if clock.now() - started_at > DIAL_LOST_US:
+                    attempt.cancel()
+                return
+
+    async def _attempt(self, peer: PeerLink) -> FramedStream:
+        """Connect to a peer. Retry once if `restart_if_stuck` cancels the first attempt."""
+        first = asyncio.get_running_loop().create_task(self._connect(peer))
+        self._attempts[peer] = clock.now(), first
+        try:
+            await asyncio.wait((first,))
+        except asyncio.CancelledError:
+            first.cancel()
+            await asyncio.wait((first,))
+            if not first.cancelled() and first.exception() is None:
+                first.result().abort()  # The connection was just established and has no owner.
+            raise
+        finally:
+            del self._attempts[peer]
+        return await self._connect(peer) if first.cancelled() else first.result()
+
+    async def _connect(self, peer: PeerLink) -> FramedStream:
+        host, port = parse_address(peer.address) or ("", 0)
+        if self._faults.is_severed(peer.name, peer.address):
+            await asyncio.sleep(DIAL_TIMEOUT_S)
+            raise TimeoutError
+        loop = asyncio.get_running_loop()
+        async with asyncio.timeout(DIAL_TIMEOUT_S):
+            _, stream = await loop.create_connection(self._new_stream, host, port)
+        await _await_handshake(stream, stream.greeted)
+        if stream.to_itself:
+            stream.abort()
+            raise ConnectionRefusedError
+        return stream
+
+
+class LinkMonitor:
+    """Periodically checks the connections in `peer_by_stream` that belong to a peer."""
+
+    def __init__(
+        self,
+        peer_by_stream: dict[FramedStream, PeerLink | None],
+        greeting: Callable[[], bytes],
+        faults: TransportFaults,
+        reachability: Reachability,
+    ) -> None:
+        self._peer_by_stream = peer_by_stream
+        self._greeting = greeting
+        self._faults = faults
+        self._reachability = reachability
+        self._stopped = False
+        self._check_due = 0
+        self._check_timer: asyncio.TimerHandle | None = None
+
+    def watch(self, stream: FramedStream, peer: PeerLink) -> None:
+        """Assign a connection to a peer, and start the periodic check if it is not running yet."""
+        self._peer_by_stream[stream] = peer
+        stream.keep_alive()
+        if self._check_timer is None:
+            self._check_due = clock.now()
+            self._check_connections()
+
+    def stop(self) -> None:
+        self._stopped = True
+        if self._check_timer is not None:
+            self._check_timer.cancel()
+
+    def _check_connections(self) -> None:
+        """Send pending acknowledgements, and close the connections whose peers stopped responding."""
+        if self._stopped:
+            return
+        now = clock.now()
+        was_paused = now - self._check_due > STALL_US
+        for stream, peer in list(self._peer_by_stream.items()):
+            if peer is None:
+                continue
+            self._record_traffic(stream, peer, now)
+            cut = self._faults.is_cut(peer.name, peer.address, "out")
+            if stream.owes_answer and peer.answers and not cut:
+                stream.write_answer(self._greeting())
+            if was_paused and stream.unanswered:
+                stream.unanswered = now  # The response may still be in the socket buffer.
+            elif peer.answers:
+                stream.abort_if_unanswered(RESPONSE_TIMEOUT_US)
+        self._check_due = now + int(KEEPALIVE_INTERVAL_S * SECOND)
+        self._check_timer = asyncio.get_running_loop().call_later(
+            KEEPALIVE_INTERVAL_S, self._check_connections
+        )
+
+    def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
+        """Report a connection's traffic since the last check to the `Reachability` detector."""
+        if peer.heard:
+            peer.heard = False
+            self._reachability.tcp_received(peer.name, now)
+        if stream.largest_write <= LARGE_BYTES or (queue := stream.send_queue()) is None:
+            return
+        segment_bytes = min(stream.largest_write, queue.segment_bytes_max)
+        stream.stalled = (
+            queue.retransmissions >= STALLED_RETRANSMISSIONS
+            and queue.unacknowledged_bytes > LARGE_BYTES
+        )
+        if stream.stalled:
+            self._reachability.write_stalled(peer.name, segment_bytes, stream.opened, now)
+        elif not queue.unacknowledged_bytes:
+            stream.largest_write = 0
+            self._reachability.write_delivered(peer.name, segment_bytes)
 
 
 class PeerLinks:
@@ -821,11 +985,11 @@ class PeerLinks:
         """
         self._clients: WeakSet[FramedStream] = WeakSet()
         self._dials: set[asyncio.Task[None]] = set()
-        self._attempts: dict[PeerLink, tuple[int, asyncio.Task[FramedStream]]] = {}
-        """The start time and task of each connection attempt in progress."""
         self._closing = False
-        self._check_due = 0
-        self._check_timer: asyncio.TimerHandle | None = None
+        self._dialler = Dialler(self._new_outgoing_stream, self._greeting, faults)
+        self._monitor = LinkMonitor(
+            self._peer_by_stream, self._greeting, faults, self._reachability
+        )
         self.sent_bytes = SentBytes()
         self.http_address = ""
         """The address to suggest to HTTP clients. Empty if it is unknown."""
@@ -856,9 +1020,7 @@ class PeerLinks:
             if peer.enqueue(framed, _required_recipient(to, packet)) and not peer.dialling:
                 self._dial(peer)
         elif faults.is_cut(peer.name, address, "out"):
-            self._events.rejected(
-                "cut", peer.name or address, "outgoing packet dropped by an injected cut"
-            )
+            self._events.rejected("cut", peer.name or address, OUTGOING_CUT)
         elif delay_us := self._injected_delay_us(peer, stream):
             stream.write_late(framed, delay_us)
         else:
@@ -908,8 +1070,7 @@ class PeerLinks:
     async def close(self) -> None:
         """Flush and close all connections, without reporting them as lost."""
         self._closing = True
-        if self._check_timer is not None:
-            self._check_timer.cancel()
+        self._monitor.stop()
         for dial in self._dials:
             dial.cancel()
         if self._dials:
@@ -932,6 +1093,9 @@ class PeerLinks:
         peer = self._peers[address] = PeerLink(address, self._own_address)
         return peer
 
+    def _new_outgoing_stream(self) -> FramedStream:
+        return FramedStream(self, None, self._keyring, self.sent_bytes)
+
     def _dial(self, peer: PeerLink, *, check_only: bool = False) -> None:
         if self._closing:
             return
@@ -946,8 +1110,7 @@ class PeerLinks:
         if wait_us > 0:
             await asyncio.sleep(wait_us / 1e6)
         try:
-            stream = await self._attempt(peer)
-            received = await self._introduce(stream)
+            stream, received = await self._dialler.connect(peer)
         except OSError as error:
             reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
             self._on_dial_failed(
@@ -960,35 +1123,11 @@ class PeerLinks:
         else:
             self._on_dial_succeeded(peer, stream, received)
 
-    async def _attempt(self, peer: PeerLink) -> FramedStream:
-        """Connect to a peer. Retry once if `on_peer_datagram` cancels the first attempt."""
-        first = asyncio.get_running_loop().create_task(self._connect(peer))
-        self._attempts[peer] = clock.now(), first
-        try:
-            await asyncio.wait((first,))
-        except asyncio.CancelledError:
-            first.cancel()
-            await asyncio.wait((first,))
-            if not first.cancelled() and first.exception() is None:
-                first.result().abort()  # The connection was just established and has no owner.
-            raise
-        finally:
-            del self._attempts[peer]
-        return await self._connect(peer) if first.cancelled() else first.result()
-
     def on_peer_datagram(self, name: NodeId, address: Address) -> None:
-        """Handle a datagram from a peer by restarting a connection attempt that seems to be stuck.
-
-        The datagram shows that the path works again. TCP would retransmit a lost SYN only after one
-        second, when the attempt times out.
-        """
+        """Handle a datagram from a peer, which shows that the path to the peer works."""
         if (probed_at := self._reachability.datagram_received(name)) is not None:
             self._check_tcp(name, probed_at)
-        for peer, (started_at, attempt) in self._attempts.items():
-            if peer.name == name or peer.address == address:
-                if clock.now() - started_at > DIAL_LOST_US:
-                    attempt.cancel()
-                return
+        self._dialler.restart_if_stuck(name, address)
 
     def _check_tcp(self, name: NodeId, address: Address) -> None:
         """Test whether TCP works to a peer that is reachable over UDP, by opening a connection. Do
@@ -1001,44 +1140,6 @@ class PeerLinks:
             peer.name = name
             self._dial(peer, check_only=True)
 
-    async def _connect(self, peer: PeerLink) -> FramedStream:
-        host, port = parse_address(peer.address) or ("", 0)
-        if self._faults.active and self._faults.is_severed(peer.name, peer.address):
-            await asyncio.sleep(DIAL_TIMEOUT_S)
-            raise TimeoutError
-        loop = asyncio.get_running_loop()
-        async with asyncio.timeout(DIAL_TIMEOUT_S):
-            _, stream = await loop.create_connection(
-                lambda: FramedStream(self, ring=self._keyring, sent=self.sent_bytes), host, port
-            )
-        try:
-            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
-                await stream.greeted
-        except BaseException:
-            stream.abort()
-            raise
-        if stream.to_itself:
-            stream.abort()
-            raise ConnectionRefusedError
-        return stream
-
-    async def _introduce(self, stream: FramedStream) -> list[memoryview]:
-        """Send this node's `Hello`. If the connection is encrypted, wait for the peer's `Hello`,
-        and return the frames that have arrived.
-        """
-        stream.write(self._greeting())
-        if stream.closed or not stream.encrypted:
-            return []
-        introduction = stream.reader = _Introduction(self._events)
-        try:
-            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
-                await introduction.finished.wait()
-        except BaseException:
-            stream.abort()
-            raise
-        stream.reader = self
-        return introduction.received
-
     def _on_dial_succeeded(
         self, peer: PeerLink, stream: FramedStream, received: list[memoryview]
     ) -> None:
@@ -1046,13 +1147,13 @@ class PeerLinks:
         if stream.closed:
             self._on_dial_failed(peer, "closed")
             return
-        self._assign_stream(stream, peer)
+        self._monitor.watch(stream, peer)
         peer.add(stream, dialled=True)
-        cut = self._is_cut_from(peer)
+        cut = self._faults.is_cut(peer.name, peer.address, "out")
         for framed in peer.take_queue(stream.peer_name):
             if not cut:
                 stream.write(framed)
-        self._watch_spare(peer)
+        peer.close_spare_when_idle()
         if received:
             self.frames(stream, received)
 
@@ -1095,11 +1196,7 @@ class PeerLinks:
             if packet.sender:
                 peer.name = packet.sender
             if faults.active and faults.is_cut(packet.sender, peer.address, "in"):
-                self._events.rejected(
-                    "cut",
-                    packet.sender or peer.address,
-                    "incoming packet dropped by an injected cut",
-                )
+                self._events.rejected("cut", packet.sender or peer.address, INCOMING_CUT)
             elif type(packet.body) is Hello:
                 peer = self._on_hello(stream, peer, packet.body)
             else:
@@ -1148,21 +1245,11 @@ class PeerLinks:
         """
         if stream not in self._peer_by_stream:
             # A dial reached a program that sends first, which no node does.
-            self._events.rejected(
-                "unknown", stream.source, "sent a packet before this node's greeting"
-            )
-            stream.abort()
+            stream.reject("unknown", "sent a packet before this node's greeting")
             return
         if packet.cluster not in ("", self._cluster):
-            their_cluster = (
-                f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
-            )
-            self._events.rejected(
-                "foreign",
-                stream.source,
-                f"{their_cluster}, but this node belongs to {self._cluster}",
-            )
-            stream.abort()
+            theirs = f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
+            stream.reject("foreign", f"{theirs}, but this node belongs to {self._cluster}")
             return
         match packet.body:
             case Hello() as hello:
@@ -1180,10 +1267,7 @@ class PeerLinks:
                 stream.restrict(CLIENT_FRAME_BYTES_MAX)
                 reader.frames(stream, frames)
             case _:
-                self._events.rejected(
-                    "unknown", stream.source, "did not identify itself as a node or a client"
-                )
-                stream.abort()
+                stream.reject("unknown", "did not identify itself as a node or a client")
 
     def _accept_peer(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
         address = hello.address
@@ -1198,16 +1282,16 @@ class PeerLinks:
             stream.peer_name = name
         peer.answers = hello.answers
         stream.compound = hello.compound
-        self._assign_stream(stream, peer)
+        self._monitor.watch(stream, peer)
         if hello.answers:
             stream.write_answer(self._greeting())
         replaced = peer.add(stream, dialled=False)
         if replaced is not None:
             self._peer_by_stream.pop(replaced, None)
             replaced.abort()
-        if peer.dialled is not None and self._is_overdue(peer.dialled, MISSED_US):
-            self._abort_unresponsive(peer.dialled)  # The peer has abandoned this connection.
-        self._watch_spare(peer)
+        if peer.dialled is not None:
+            peer.dialled.abort_if_unanswered(MISSED_US)  # The peer has abandoned this connection.
+        peer.close_spare_when_idle()
 
     def _on_hello(self, stream: FramedStream, peer: PeerLink, hello: Hello) -> PeerLink:
         """Handle a peer's `Hello`, and return the link for the address that the peer advertises.
@@ -1238,86 +1322,9 @@ class PeerLinks:
             if peer is not None and peer.answers:
                 stream.write_answer(self._greeting())
 
-    # --- liveness checks -----------------------------------------------------------------------
-
-    def _assign_stream(self, stream: FramedStream, peer: PeerLink) -> None:
-        """Assign a connection to a peer, and start the periodic check if it is not running yet."""
-        self._peer_by_stream[stream] = peer
-        stream.keep_alive()
-        if self._check_timer is None:
-            self._check_due = clock.now()
-            self._check_connections()
-
     def _greeting(self) -> bytes:
         return encode_frame(replace(self._hello, identity=self._identity))
 
-    def _check_connections(self) -> None:
-        """Send pending acknowledgements, and close the connections whose peers stopped responding."""
-        if self._closing:
-            return
-        now = clock.now()
-        was_paused = now - self._check_due > STALL_US
-        for stream, peer in list(self._peer_by_stream.items()):
-            if peer is None:
-                continue
-            self._record_traffic(stream, peer, now)
-            if stream.owes_answer and peer.answers and not self._is_cut_from(peer):
-                stream.write_answer(self._greeting())
-            if was_paused and stream.unanswered:
-                stream.unanswered = now  # The response may still be in the socket buffer.
-            elif peer.answers and self._is_overdue(stream, RESPONSE_TIMEOUT_US):
-                self._abort_unresponsive(stream)
-        self._check_due = now + int(KEEPALIVE_INTERVAL_S * SECOND)
-        self._check_timer = asyncio.get_running_loop().call_later(
-            KEEPALIVE_INTERVAL_S, self._check_connections
-        )
-
-    def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
-        """Report a connection's traffic since the last check to the `Reachability` detector."""
-        if peer.heard:
-            peer.heard = False
-            self._reachability.tcp_received(peer.name, now)
-        if stream.largest_write <= LARGE_BYTES or (queue := stream.send_queue()) is None:
-            return
-        segment_bytes = min(stream.largest_write, queue.segment_bytes_max)
-        stream.stalled = (
-            queue.retransmissions >= STALLED_RETRANSMISSIONS
-            and queue.unacknowledged_bytes > LARGE_BYTES
-        )
-        if stream.stalled:
-            self._reachability.write_stalled(peer.name, segment_bytes, stream.opened, now)
-        elif not queue.unacknowledged_bytes:
-            stream.largest_write = 0
-            self._reachability.write_delivered(peer.name, segment_bytes)
-
-    def _is_cut_from(self, peer: PeerLink) -> bool:
-        return self._faults.active and self._faults.is_cut(peer.name, peer.address, "out")
-
-    def _is_overdue(self, stream: FramedStream, for_us: int) -> bool:
-        return 0 < stream.unanswered < clock.now() - for_us
-
-    def _abort_unresponsive(self, stream: FramedStream) -> None:
-        stream.silent = True
-        stream.abort()
-
-    # --- redundant connections -----------------------------------------------------------------
-
-    def _watch_spare(self, peer: PeerLink) -> None:
-        spare = peer.spare()
-        if spare is not None:
-            asyncio.get_running_loop().call_later(IDLE_S, self._close_spare, peer, spare)
-
-    def _close_spare(self, peer: PeerLink, stream: FramedStream) -> None:
-        if stream.closed or peer.spare() is not stream:
-            return
-        if stream.used:
-            stream.used = False
-            self._watch_spare(peer)
-        else:
-            stream.close()
-
-
-# Client connections. Each carries many concurrent calls, and responses can be in any order.
 
 CALLS_OPEN_MAX: Final = 1_024
 

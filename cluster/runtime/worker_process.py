@@ -20,6 +20,7 @@ from pathlib import Path
 from time import monotonic
 from typing import Final
 
+import cluster
 from cluster.errors import ClassifiedError
 from cluster.rooms.jobs import RESULT_BYTES_MAX, printable
 from cluster.runtime.node_log import LOG
@@ -77,7 +78,9 @@ class WorkerProcess(asyncio.Protocol):
         self._children.append(guard)
         assert guard.stdin is not None
         self._resources.enter_context(guard.stdin)
-        search_path = filter(None, (str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")))
+        search_path = filter(
+            None, (str(Path(cluster.__file__).parents[1]), os.environ.get("PYTHONPATH"))
+        )
         worker = subprocess.Popen(
             [sys.executable, "-P", "-m", "cluster.runtime.room_worker", str(descriptor)],
             stdin=subprocess.DEVNULL,

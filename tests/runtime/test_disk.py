@@ -18,9 +18,8 @@ import pytest
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.membership.members import NodeId
 from cluster.runtime import clock
-from cluster.runtime import disk as store_module
 from cluster.runtime.datadir import StoreError, can_file_grow, describe_lock_conflict
-from cluster.runtime.disk import Later, Store
+from cluster.runtime.disk import Batch, DiskHealth, Later, Store
 from cluster.store.versions import Record, Sibling, Versions, position
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
@@ -129,8 +128,8 @@ async def test_commit_after_a_large_batch_is_delayed_to_gather_more_writes(disk:
 async def test_read_returns_the_last_write_with_or_without_the_cache(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store_module, "CACHE_RECORDS_MAX", 2)
-    monkeypatch.setattr(store_module, "CACHE_VALUE_BYTES_MAX", 5)
+    monkeypatch.setattr("cluster.runtime.disk.CACHE_RECORDS_MAX", 2)
+    monkeypatch.setattr("cluster.runtime.disk.CACHE_VALUE_BYTES_MAX", 5)
     disk.start()
     for token, value in enumerate((b"short", b"a long one", b"last"), 1):
         await disk.write(token, *(put(b"%d" % number, value) for number in range(5)))
@@ -239,7 +238,7 @@ async def test_failed_write_is_rolled_back_and_later_writes_succeed(
     await disk.write(1, put(b"k", b"old"))
     real = Store._write
 
-    def full(_store: Store, _batch: store_module.Batch) -> None:
+    def full(_store: Store, _batch: Batch) -> None:
         raise lmdb.DiskError("No space left on device")
 
     monkeypatch.setattr(Store, "_write", full)
@@ -277,10 +276,10 @@ async def test_disk_stays_full_until_it_has_space_even_if_small_writes_succeed(
     disk.start()
     real, space = Store._write, [False]
 
-    def full(_store: Store, _batch: store_module.Batch) -> None:
+    def full(_store: Store, _batch: Batch) -> None:
         raise OSError(5, "Input/output error")
 
-    monkeypatch.setattr(Store, "_has_space", lambda _store: space[0])
+    monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: space[0])
     assert disk.store.last_error == "", "nothing was refused yet"
     monkeypatch.setattr(Store, "_write", full)
     disk.store.persist(1, (put(b"k"),))
@@ -299,7 +298,7 @@ async def test_writes_are_rejected_while_the_directory_is_missing(
 ) -> None:
     disk.start()
     await disk.write(1, put(b"k", b"old"))
-    monkeypatch.setattr(store_module, "FILE_CHECK_INTERVAL_US", -1)
+    monkeypatch.setattr("cluster.runtime.disk.FILE_CHECK_INTERVAL_US", -1)
     away = disk.path.with_name("away")
     disk.path.rename(away)
     assert str(disk.path) in disk.store.last_error
@@ -328,7 +327,7 @@ async def test_failed_disk_is_probed_again_without_new_writes(
         await soon(lambda: disk.refused)
         assert not can_file_grow(disk.path / "data.mdb", 900_000)
         assert disk.store.last_error
-    monkeypatch.setattr(store_module, "PROBE_US", -1)
+    monkeypatch.setattr("cluster.runtime.disk.PROBE_US", -1)
     await soon(lambda: not disk.store.last_error)
     await soon(lambda: not (disk.path / "probe").exists())
 
@@ -350,7 +349,7 @@ async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
     await disk.write(4, put(b"big", b"x" * 900_000))
     assert disk.store.last_error == ""
     await refuse(5)
-    monkeypatch.setattr(store_module, "WRITE_ERROR_EXPIRY_US", -1)
+    monkeypatch.setattr("cluster.runtime.disk.WRITE_ERROR_EXPIRY_US", -1)
     await disk.write(6, put(b"k", b"newer"))
     assert disk.store.last_error == ""
 
@@ -358,7 +357,7 @@ async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
 async def test_full_lmdb_map_grows_transparently(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store_module, "MAP_BYTES", 262_144)
+    monkeypatch.setattr("cluster.runtime.disk.MAP_BYTES", 262_144)
     disk = Disk(tmp_path / "n1")
     disk.start()
     for token in range(1, 6):
@@ -603,7 +602,7 @@ async def test_cached_record_is_reread_after_corruption_is_detected(disk: Disk) 
 async def test_corrupt_page_loses_only_its_own_records(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(store_module, "CACHE_VALUE_BYTES_MAX", -1)  # Disable the cache.
+    monkeypatch.setattr("cluster.runtime.disk.CACHE_VALUE_BYTES_MAX", -1)  # Disable the cache.
     disk.start()
     await disk.write(1, *(put(b"%d" % number, b"value %d." % number) for number in range(500)))
     file = disk.path / "data.mdb"

@@ -45,7 +45,7 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.runtime import addresses, clock, transport
+from cluster.runtime import addresses, clock
 from cluster.runtime.disk import Store
 from cluster.runtime.driver import Driver
 from cluster.store.crdt import CounterAdd
@@ -310,7 +310,7 @@ async def test_calls_and_responses_are_batched_if_both_ends_support_it(
         bodies.append(packet.body)
         return packet
 
-    monkeypatch.setattr(transport, "decode", noting)
+    monkeypatch.setattr("cluster.runtime.network.clients.decode", noting)
     monkeypatch.setattr(client_module, "decode", noting)
     async with stage(tmp_path, answer_with(REFUSAL)) as driver:
         client = PeerClient(driver.gossip)
@@ -347,7 +347,7 @@ async def test_calls_are_abandoned_when_the_client_disconnects(tmp_path: Path) -
 async def test_too_many_open_calls_on_one_connection_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(transport, "CALLS_OPEN_MAX", 3)
+    monkeypatch.setattr("cluster.runtime.transport.CALLS_OPEN_MAX", 3)
     async with stage(tmp_path, lambda _event, _now: []) as driver:
         host, port = driver.gossip.split(":")
         reader, writer = await asyncio.open_connection(host, int(port))

@@ -9,7 +9,6 @@ from time import monotonic
 import pytest
 
 from cluster.membership.members import Address, NodeId
-from cluster.runtime import transport
 from cluster.runtime.transport_faults import Direction, FaultError, TransportFault, TransportFaults
 from tests.runtime.linked_nodes import exchanges
 from tests.runtime.soon import soon
@@ -54,7 +53,7 @@ async def test_a_cut_may_be_one_way(direction: Direction) -> None:
 async def test_connection_attempt_through_a_cut_times_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(transport, "DIAL_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("cluster.runtime.transport.DIAL_TIMEOUT_S", 0.05)
     async with exchanges("n1", "n2") as (a, b):
         a.faults.apply(TransportFault("cut", (N2,)))
         await b.close()
@@ -91,7 +90,7 @@ async def test_delay_preserves_order() -> None:
 async def test_frames_delayed_by_loss_are_sent_soon_after_healing(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(transport, "RETRANSMIT_US", 10_000)
+    monkeypatch.setattr("cluster.runtime.network.links.RETRANSMIT_US", 10_000)
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 0)
         await soon(lambda: b.numbers == [0])

@@ -22,7 +22,7 @@ from cluster.inputs import NamesChanged
 from cluster.membership.members import Address, NodeId
 from cluster.runtime import addresses, node_log
 from cluster.runtime.datadir import StoreError, explain_os_error
-from cluster.runtime.disk import Store
+from cluster.runtime.disk import DiskHealth, Store
 from cluster.runtime.names import advertised_names
 from cluster.runtime.transport import NO_SECRET_HERE
 from cluster.runtime.transport_faults import TransportFault, TransportFaults
@@ -75,10 +75,10 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
         yield explain_os_error(path, OSError(number, "REASON"))
     store = Store(path, "n1", "test", 64)
     yield rejection().replace(f" {os.getpid()}.", " PID.")
-    monkeypatch.setattr(Store, "_has_space", lambda _store: False)
-    yield store._describe_commit_error(OSError())
+    monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: False)
+    yield store._health.describe(OSError())
     moved = path.rename(path.with_name("moved"))
-    yield store._check_data_file()
+    yield store._health.check_data_file()
     moved.rename(path)
     store.mark_stale()
     store.close()
