@@ -17,7 +17,7 @@ the secret can make a node's boot appear to be that of an earlier release.
 A connection starts with a handshake in which each side sends a random number, and the initiator
 lists the secrets that it knows. The keys are derived from both handshake messages, so the handshake
 can't be replayed or modified. Two nodes then complete the handshake by exchanging their names under
-those keys, before they send any other message (see `cluster.runtime.transport`).
+those keys, before they send any other message (see `cluster.runtime.network.links`).
 
 During a rotation, the secret file lists several secrets. The node encrypts with the first and
 decrypts with any of them. It responds to a peer that knows only an older secret with that secret.

@@ -2,7 +2,7 @@
 
 The dashboard, the command line, the HTTP API, slide decks, the launcher and the simulator all read
 this table. To add a fault, add a row here and implement it in `cluster.sim.faults`. For real nodes,
-also implement it in `cluster.lab` or `cluster.runtime.transport_faults`.
+also implement it in `cluster.lab` or `cluster.runtime.network.faults`.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from cluster.api.certificate import Certificate
 from cluster.client.tls import client_context
 from cluster.input_limits import InputLimitError, parse_json, read_file
 from cluster.json_depth import JSON_DEPTH_MAX
-from cluster.runtime.room_files import RoomFileError, read_source
+from cluster.runtime.rooms.files import RoomFileError, read_source
 from cluster.text_files import SecretError, SecretFile
 from tui.cli.argument_types import read_standard_input
 from tui.cli.errors import CommandError

@@ -52,7 +52,7 @@ from cluster.lab.processes import (
 )
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.membership.members import Address, MemberState, NodeId
-from cluster.runtime.datadir import describe_lock_conflict
+from cluster.runtime.storage.datadir import describe_lock_conflict
 from cluster.store.ring import build_layout
 from cluster.undecodable import UNDECODABLE
 

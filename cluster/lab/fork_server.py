@@ -190,9 +190,8 @@ def _import_node() -> None:
 
     import cluster.api.server
     import cluster.node
-    import cluster.runtime.disk
     import cluster.runtime.driver
-    import cluster.runtime.names
+    import cluster.runtime.network.names
     import cluster.runtime.node_log  # noqa: F401
 
     try:

@@ -13,7 +13,6 @@ import resource
 import socket
 from collections import deque
 from collections.abc import Callable
-from heapq import heapify, heappop, heappush
 from itertools import count
 from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
@@ -67,7 +66,6 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.runtime import clock
-from cluster.runtime.disk import Store
 from cluster.runtime.feeds import (
     FactLog,
     IncidentFacts,
@@ -76,81 +74,19 @@ from cluster.runtime.feeds import (
     TopicListener,
     TopicListeners,
 )
+from cluster.runtime.network.clients import AnswerReceiver, ClientConnection
+from cluster.runtime.network.datagrams import Datagrams
+from cluster.runtime.network.faults import Direction, TransportFault, TransportFaults
+from cluster.runtime.network.links import LossReason, PeerLinks
+from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.receivers import CodedDetail
+from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
-from cluster.runtime.reachability import Reachability
-from cluster.runtime.transport import (
-    AnswerReceiver,
-    ClientConnection,
-    CodedDetail,
-    Datagrams,
-    FramedStream,
-    FrameReader,
-    LossReason,
-    PeerLinks,
-)
-from cluster.runtime.transport_faults import Direction, TransportFault, TransportFaults
+from cluster.runtime.storage.store import Store
+from cluster.runtime.timers import Timers
 
 if TYPE_CHECKING:
     from cluster.encryption import Keyring
-
-STALE_SLACK: Final = 256
-
-
-class Timers:
-    def __init__(self, fire: Callable[[TimerKey, int], None]) -> None:
-        self._fire = fire
-        self._loop = asyncio.get_running_loop()
-        self._due: dict[TimerKey, int] = {}
-        self._heap: list[tuple[int, TimerKey]] = []
-        self._wake: asyncio.TimerHandle | None = None
-        self._wake_at = 0
-
-    @property
-    def heap_size(self) -> int:
-        """The number of entries in the timer heap, including those of timers that were cancelled or
-        replaced.
-        """
-        return len(self._heap)
-
-    def set(self, timer: TimerKey, due: int) -> None:
-        self._due[timer] = due
-        heappush(self._heap, (due, timer))
-        if self._wake is None or due < self._wake_at:
-            self._schedule_wakeup(due)
-        if len(self._heap) > 2 * len(self._due) + STALE_SLACK:
-            self._heap = [(at, name) for name, at in self._due.items()]
-            heapify(self._heap)
-
-    def cancel(self, timer: TimerKey) -> None:
-        self._due.pop(timer, None)
-
-    def clear(self) -> None:
-        self._due.clear()
-        self._heap.clear()
-        if self._wake is not None:
-            self._wake.cancel()
-            self._wake = None
-
-    def _schedule_wakeup(self, due: int) -> None:
-        if self._wake is not None:
-            self._wake.cancel()
-        self._wake_at = due
-        self._wake = self._loop.call_later(max(0, due - clock.now()) / 1e6, self._on_wakeup)
-
-    def _on_wakeup(self) -> None:
-        self._wake = None
-        now = clock.now()
-        while self._heap and self._heap[0][0] <= now:
-            due, timer = heappop(self._heap)
-            if self._due.get(timer) == due:
-                del self._due[timer]
-                self._fire(timer, due)
-        while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
-            heappop(self._heap)
-        # A timer that was set by a callback may have scheduled a wake-up already. uvloop has
-        # millisecond resolution, so a wake-up can also come early and must then be rescheduled.
-        if self._heap and (self._wake is None or self._heap[0][0] < self._wake_at):
-            self._schedule_wakeup(self._heap[0][0])
 
 
 PULSE: Final[TimerKey] = ("pulse",)

@@ -1,6 +1,6 @@
 """A simulated disk with group commit, crashes, exhausted space, slow commits and corruption.
 
-As in the real store (`cluster.runtime.disk`), a write is visible immediately and becomes durable
+As in the real store (`cluster.runtime.storage.store`), a write is visible immediately and becomes durable
 with the next commit. One commit runs at a time. A crash keeps all finished commits, and either
 keeps or loses the whole commit in progress. A full disk rejects and rolls back the commit and all
 writes queued behind it. A corrupt record reads as absent until it is rewritten. The simulator calls

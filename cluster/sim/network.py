@@ -2,7 +2,7 @@
 
 Datagrams can be lost, duplicated and reordered. Streams model TCP: packets arrive in order and
 once, loss causes a retransmission delay, and data is lost only with the connection. As in
-`cluster.runtime.transport_faults`, a cut silently drops traffic in one or both directions, without
+`cluster.runtime.network.faults`, a cut silently drops traffic in one or both directions, without
 refusing or closing connections.
 """
 
@@ -180,7 +180,7 @@ class Network:
 
 
 RESPONSE_TIMEOUT_US: Final = 3 * SECOND
-"""Time without a response after which a connection is closed, as in `cluster.runtime.transport`."""
+"""Time without a response after which a connection is closed, as in `cluster.runtime.network.links`."""
 DIAL_US: Final = SECOND
 WAITING_MAX: Final = 4_096
 

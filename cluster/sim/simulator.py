@@ -189,7 +189,7 @@ def digest(happened: int, hosts: Iterable[Host]) -> str:
 START: Final = 1_000_000 * SECOND
 """Start time of every simulation. It gives realistic boot epochs that are still easy to read."""
 EPOCH_US: Final = MS
-"""The unit of boot epochs (`cluster.runtime.datadir`)."""
+"""The unit of boot epochs (`cluster.runtime.storage.datadir`)."""
 RESET_US: Final = MS
 """Time until a peer notices a closed or refused connection."""
 FAULT_SOURCE: Final = NodeId("lab")

@@ -20,8 +20,8 @@ from cluster.faults import FaultKind
 from cluster.inputs import Request
 from cluster.membership.members import Address, NodeId
 from cluster.messages import Refusal
-from cluster.runtime import addresses
 from cluster.runtime.feeds import FactLog, Observer, TopicListener, TopicListeners
+from cluster.runtime.network import addresses
 
 N1 = NodeId("n1")
 EPOCH = 17

@@ -13,7 +13,7 @@ import pytest
 
 from cluster.api.certificate import Certificate
 from cluster.membership.members import Address
-from cluster.runtime.addresses import parse_address
+from cluster.runtime.network.addresses import parse_address
 from tests.api.certificates import certificate
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.runtime.broken_connections import (

@@ -42,8 +42,9 @@ from cluster.messages import (
     PutRequest,
     UpdateRequest,
 )
-from cluster.runtime.transport import COMPOUNDED, Datagrams
-from cluster.runtime.transport_faults import TransportFaults
+from cluster.runtime.network.datagrams import Datagrams
+from cluster.runtime.network.faults import TransportFaults
+from cluster.runtime.network.sent_bytes import COMPOUNDED
 from cluster.sim.clients import KeyLog
 from cluster.sim.invariants import InvariantContext, QueueInvariant
 from cluster.sim.simulator import START, World

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.exports import JepsenOp, elle_files, shiviz_log
 from cluster.facts import Fact
-from cluster.runtime.maelstrom import Workload
+from cluster.runtime.maelstrom.adapter import Workload
 from tests.maelstrom.processes import run_real
 from tests.maelstrom.report import judge, lines
 from tests.maelstrom.runner import Options

@@ -9,7 +9,8 @@ import msgspec
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.runtime.maelstrom import Code, MaelstromAdapter, Workload
+from cluster.runtime.maelstrom.adapter import MaelstromAdapter, Workload
+from cluster.runtime.maelstrom.protocol import Code
 
 NOW = 1_000_000_000 * SECOND
 

@@ -6,7 +6,7 @@ from typing import get_args
 
 import pytest
 
-from cluster.runtime.maelstrom import Workload
+from cluster.runtime.maelstrom.adapter import Workload
 from tests.maelstrom.processes import run_real
 from tests.maelstrom.report import Result, judge, lines
 from tests.maelstrom.runner import Options

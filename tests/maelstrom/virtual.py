@@ -9,7 +9,7 @@ from random import Random
 
 from cluster.config import SECOND
 from cluster.facts import Fact
-from cluster.runtime.maelstrom import MaelstromAdapter, Workload
+from cluster.runtime.maelstrom.adapter import MaelstromAdapter, Workload
 from tests.maelstrom.runner import Options, Runner
 
 START_US = 1_000_000_000_000_000

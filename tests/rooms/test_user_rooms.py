@@ -25,7 +25,7 @@ from cluster.rooms.json_room import (
     join,
 )
 from cluster.rooms.quiz import BEHAVIOURS
-from cluster.runtime.room_files import LoggedOutput, RoomFileError, load_rooms
+from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
 from tests.rooms.room_calls import Show, request
 from tests.rooms.room_files import INVALID_ROOM_FILES
 from tests.world import World

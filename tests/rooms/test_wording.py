@@ -15,7 +15,7 @@ from cluster.messages import Refusal, RoomRequest
 from cluster.rooms.behaviour import CallbackContext, CrashError, UnknownMessageError
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, RoomContext, TookTooLongError
 from cluster.rooms.quiz import BEHAVIOURS, PLAYERS_MAX, Quiz, QuizBehaviour
-from cluster.runtime.room_files import LoggedOutput, RoomFileError, load_rooms
+from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
 from tests.rooms.room_calls import Show
 from tests.rooms.room_files import INVALID_ROOM_FILES
 from tests.runtime.wording import assert_wording, error_text

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any, Final, Literal, get_args
 
 from cluster.membership.members import Address
-from cluster.runtime import addresses
+from cluster.runtime.network import addresses
 from cluster.runtime.process import new_event_loop
 
 Break = Literal["reset", "half-close", "close"]

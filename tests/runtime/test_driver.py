@@ -45,9 +45,10 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.runtime import addresses, clock
-from cluster.runtime.disk import Store
+from cluster.runtime import clock
 from cluster.runtime.driver import Driver
+from cluster.runtime.network import addresses
+from cluster.runtime.storage.store import Store
 from cluster.store.crdt import CounterAdd
 from cluster.wire import DATAGRAM_MARK, Deframer, decode, encode_frame
 from tests.runtime.soon import soon
@@ -347,7 +348,7 @@ async def test_calls_are_abandoned_when_the_client_disconnects(tmp_path: Path) -
 async def test_too_many_open_calls_on_one_connection_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.transport.CALLS_OPEN_MAX", 3)
+    monkeypatch.setattr("cluster.runtime.network.clients.CALLS_OPEN_MAX", 3)
     async with stage(tmp_path, lambda _event, _now: []) as driver:
         host, port = driver.gossip.split(":")
         reader, writer = await asyncio.open_connection(host, int(port))

@@ -20,8 +20,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.__main__ import NodeOptions, run_node, warn_if_unauthenticated
+from cluster.__main__ import run_node
 from cluster.runtime.node_log import node_log
+from cluster.runtime.option_checks import warn_if_unauthenticated
+from cluster.runtime.options import NodeOptions
 from cluster.runtime.process import NodeFailure, run
 from tests.runtime.failures import INVALID_OPTIONS
 

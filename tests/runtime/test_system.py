@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.runtime.datadir import Identity, claim_directory
+from cluster.runtime.storage.datadir import Identity, claim_directory
 from cluster.runtime.system import limit_resource, raise_open_file_limit, sync_to_disk
 
 F_FULLFSYNC = 51

@@ -16,20 +16,24 @@ from typing import Never
 import pytest
 from msgspec.structs import replace
 
-from cluster.__main__ import NodeOptions, run_node, warn_if_unauthenticated
+from cluster.__main__ import run_node
 from cluster.encryption import Keyring
 from cluster.inputs import NamesChanged
 from cluster.membership.members import Address, NodeId
-from cluster.runtime import addresses, node_log
-from cluster.runtime.datadir import StoreError, explain_os_error
-from cluster.runtime.disk import DiskHealth, Store
-from cluster.runtime.names import advertised_names
-from cluster.runtime.transport import NO_SECRET_HERE
-from cluster.runtime.transport_faults import TransportFault, TransportFaults
+from cluster.runtime import node_log
+from cluster.runtime.network import addresses
+from cluster.runtime.network.faults import TransportFault, TransportFaults
+from cluster.runtime.network.names import advertised_names
+from cluster.runtime.network.receivers import NO_SECRET_HERE
+from cluster.runtime.option_checks import warn_if_unauthenticated
+from cluster.runtime.options import NodeOptions
+from cluster.runtime.storage.datadir import StoreError, explain_os_error
+from cluster.runtime.storage.health import DiskHealth
+from cluster.runtime.storage.store import Store
 from cluster.text_files import SecretError
 from cluster.wire import SealError, encode_frame
 from tests.runtime.failures import INVALID_OPTIONS
-from tests.runtime.linked_nodes import exchanges, ping, raw
+from tests.runtime.network.linked_nodes import exchanges, ping, raw
 from tests.runtime.soon import soon
 from tests.runtime.wording import assert_wording, error_text
 

@@ -12,7 +12,7 @@ from cluster.config import DEMO, SECOND
 from cluster.effects import PutHint
 from cluster.facts import HintsExpired
 from cluster.membership.members import NodeId
-from cluster.runtime.disk import Store
+from cluster.runtime.storage.store import Store
 from cluster.snapshot import HintCount
 from cluster.store.hints import Hints
 from tests.runtime.soon import soon

@@ -20,8 +20,8 @@ from typing import Any
 import pytest
 
 from cluster.config import DEMO
-from cluster.runtime.room_files import RoomFileError
-from cluster.runtime.room_host import RoomHost
+from cluster.runtime.rooms.files import RoomFileError
+from cluster.runtime.rooms.host import RoomHost
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]
 

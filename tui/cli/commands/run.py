@@ -88,7 +88,7 @@ def add(words: Commands) -> None:
 
     parser = words.add("node", node, "Run a single node in the foreground")
     if {"node", "completion"} & set(words.called[:2]):  # The defaults of a node are slow to import.
-        from cluster.__main__ import add_arguments
+        from cluster.runtime.options import add_arguments
 
         add_arguments(parser)
 
@@ -199,7 +199,8 @@ def up(args: argparse.Namespace) -> int:
 
 def node(args: argparse.Namespace) -> int:
     """Run one node in the foreground, like `python -m cluster`."""
-    from cluster.__main__ import options_from_args, run_node
+    from cluster.__main__ import run_node
+    from cluster.runtime.options import options_from_args
 
     return run_node(options_from_args(args))
 
@@ -228,6 +229,6 @@ def add_maelstrom(words: Commands) -> None:
 
 
 def maelstrom(args: argparse.Namespace) -> int:
-    from cluster.runtime.maelstrom import serve
+    from cluster.runtime.maelstrom.stdio import serve
 
     return serve(args.workload, flush_ms=args.flush, follow_topology=args.topology == "given")

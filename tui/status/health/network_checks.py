@@ -1,6 +1,6 @@
 """Health checks for network paths that carry only a part of the traffic between two nodes.
 
-The nodes report only conclusive evidence (`cluster.runtime.reachability`), so no threshold applies here.
+The nodes report only conclusive evidence (`cluster.runtime.network.reachability`), so no threshold applies here.
 """
 
 from __future__ import annotations

@@ -18,8 +18,9 @@ import pytest
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.membership.members import NodeId
 from cluster.runtime import clock
-from cluster.runtime.datadir import StoreError, can_file_grow, describe_lock_conflict
-from cluster.runtime.disk import Batch, DiskHealth, Later, Store
+from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
+from cluster.runtime.storage.health import DiskHealth
+from cluster.runtime.storage.store import Batch, Later, Store
 from cluster.store.versions import Record, Sibling, Versions, position
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
@@ -128,8 +129,8 @@ async def test_commit_after_a_large_batch_is_delayed_to_gather_more_writes(disk:
 async def test_read_returns_the_last_write_with_or_without_the_cache(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.disk.CACHE_RECORDS_MAX", 2)
-    monkeypatch.setattr("cluster.runtime.disk.CACHE_VALUE_BYTES_MAX", 5)
+    monkeypatch.setattr("cluster.runtime.storage.store.CACHE_RECORDS_MAX", 2)
+    monkeypatch.setattr("cluster.runtime.storage.store.CACHE_VALUE_BYTES_MAX", 5)
     disk.start()
     for token, value in enumerate((b"short", b"a long one", b"last"), 1):
         await disk.write(token, *(put(b"%d" % number, value) for number in range(5)))
@@ -298,7 +299,7 @@ async def test_writes_are_rejected_while_the_directory_is_missing(
 ) -> None:
     disk.start()
     await disk.write(1, put(b"k", b"old"))
-    monkeypatch.setattr("cluster.runtime.disk.FILE_CHECK_INTERVAL_US", -1)
+    monkeypatch.setattr("cluster.runtime.storage.health.FILE_CHECK_INTERVAL_US", -1)
     away = disk.path.with_name("away")
     disk.path.rename(away)
     assert str(disk.path) in disk.store.last_error
@@ -327,7 +328,7 @@ async def test_failed_disk_is_probed_again_without_new_writes(
         await soon(lambda: disk.refused)
         assert not can_file_grow(disk.path / "data.mdb", 900_000)
         assert disk.store.last_error
-    monkeypatch.setattr("cluster.runtime.disk.PROBE_US", -1)
+    monkeypatch.setattr("cluster.runtime.storage.health.PROBE_US", -1)
     await soon(lambda: not disk.store.last_error)
     await soon(lambda: not (disk.path / "probe").exists())
 
@@ -349,7 +350,7 @@ async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
     await disk.write(4, put(b"big", b"x" * 900_000))
     assert disk.store.last_error == ""
     await refuse(5)
-    monkeypatch.setattr("cluster.runtime.disk.WRITE_ERROR_EXPIRY_US", -1)
+    monkeypatch.setattr("cluster.runtime.storage.health.WRITE_ERROR_EXPIRY_US", -1)
     await disk.write(6, put(b"k", b"newer"))
     assert disk.store.last_error == ""
 
@@ -357,7 +358,7 @@ async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
 async def test_full_lmdb_map_grows_transparently(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.disk.MAP_BYTES", 262_144)
+    monkeypatch.setattr("cluster.runtime.storage.data_file.MAP_BYTES", 262_144)
     disk = Disk(tmp_path / "n1")
     disk.start()
     for token in range(1, 6):
@@ -374,7 +375,7 @@ def test_what_was_reported_durable_survives_kill_9(tmp_path: Path) -> None:
     program = f"""
 import asyncio, os, signal
 from pathlib import Path
-from tests.runtime.test_disk import Disk, put
+from tests.runtime.storage.test_store import Disk, put
 async def main():
     disk = Disk(Path({str(tmp_path / "n1")!r}))
     disk.start()
@@ -602,7 +603,9 @@ async def test_cached_record_is_reread_after_corruption_is_detected(disk: Disk) 
 async def test_corrupt_page_loses_only_its_own_records(
     disk: Disk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.disk.CACHE_VALUE_BYTES_MAX", -1)  # Disable the cache.
+    monkeypatch.setattr(
+        "cluster.runtime.storage.store.CACHE_VALUE_BYTES_MAX", -1
+    )  # Disable the cache.
     disk.start()
     await disk.write(1, *(put(b"%d" % number, b"value %d." % number) for number in range(500)))
     file = disk.path / "data.mdb"

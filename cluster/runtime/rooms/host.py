@@ -26,9 +26,9 @@ from cluster.rooms.jobs import JobResult, RoomJob, WorkerNotice, WorkerReport, d
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.node_log import LOG
 from cluster.runtime.process import READY_WITHIN_S
-from cluster.runtime.room_files import RoomFileError
-from cluster.runtime.room_worker import LoadRequest, LoadResponse
-from cluster.runtime.worker_process import WorkerError, WorkerProcess
+from cluster.runtime.rooms.files import RoomFileError
+from cluster.runtime.rooms.worker import LoadRequest, LoadResponse
+from cluster.runtime.rooms.worker_process import WorkerError, WorkerProcess
 from cluster.undecodable import UNDECODABLE
 
 if TYPE_CHECKING:

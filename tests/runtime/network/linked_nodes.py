@@ -12,9 +12,11 @@ from cluster.facts import DropReason
 from cluster.inputs import Received
 from cluster.membership.members import Address, NodeId
 from cluster.messages import Compound, Hello, Message, Packet, Ping
-from cluster.runtime import addresses
-from cluster.runtime.transport import Datagrams, FramedStream, FrameReader, LossReason, PeerLinks
-from cluster.runtime.transport_faults import TransportFaults
+from cluster.runtime.network import addresses
+from cluster.runtime.network.datagrams import Datagrams
+from cluster.runtime.network.faults import TransportFaults
+from cluster.runtime.network.links import LossReason, PeerLinks
+from cluster.runtime.network.stream import FramedStream, FrameReader
 
 
 def ping(sender: NodeId, number: int, *, cluster: str = "test") -> Packet:

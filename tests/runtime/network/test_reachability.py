@@ -6,9 +6,10 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.membership.members import Address, NodeId
-from cluster.runtime.reachability import Reachability
-from cluster.runtime.tcp_socket import KEEPALIVE
-from cluster.runtime.transport import CHECK_AGAIN_US, DIAL_AGAIN_US, DIAL_TIMEOUT_S
+from cluster.runtime.network.dialler import DIAL_TIMEOUT_S
+from cluster.runtime.network.links import CHECK_AGAIN_US, DIAL_AGAIN_US
+from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.tcp_socket import KEEPALIVE
 
 PEER, ADDRESS = NodeId("n2"), Address("127.0.0.1:7400")
 

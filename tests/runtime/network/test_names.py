@@ -9,9 +9,9 @@ import pytest
 
 from cluster.inputs import NamesChanged
 from cluster.membership.members import Address
-from cluster.runtime import names
-from cluster.runtime.addresses import BindError, format_address
-from cluster.runtime.names import advertised_names, follow_names, resolve_own_addresses
+from cluster.runtime.network import names
+from cluster.runtime.network.addresses import BindError, format_address
+from cluster.runtime.network.names import advertised_names, follow_names, resolve_own_addresses
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 
@@ -44,7 +44,7 @@ class NameService:
         self.hosts = hosts
         for constant in ("RESOLVE_INTERVAL_S", "RETRY_S"):
             monkeypatch.setattr(names, constant, 0.01)
-        monkeypatch.setattr("cluster.runtime.addresses.resolve_all", self.resolve)
+        monkeypatch.setattr("cluster.runtime.network.addresses.resolve_all", self.resolve)
         monkeypatch.setattr(names, "resolve_all", self.resolve)
 
     def resolve(self, address: str) -> tuple[Address, ...]:

@@ -9,8 +9,8 @@ from time import monotonic
 import pytest
 
 from cluster.membership.members import Address, NodeId
-from cluster.runtime.transport_faults import Direction, FaultError, TransportFault, TransportFaults
-from tests.runtime.linked_nodes import exchanges
+from cluster.runtime.network.faults import Direction, FaultError, TransportFault, TransportFaults
+from tests.runtime.network.linked_nodes import exchanges
 from tests.runtime.soon import soon
 
 N2, N3 = NodeId("n2"), NodeId("n3")
@@ -53,7 +53,7 @@ async def test_a_cut_may_be_one_way(direction: Direction) -> None:
 async def test_connection_attempt_through_a_cut_times_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.transport.DIAL_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("cluster.runtime.network.dialler.DIAL_TIMEOUT_S", 0.05)
     async with exchanges("n1", "n2") as (a, b):
         a.faults.apply(TransportFault("cut", (N2,)))
         await b.close()

@@ -31,10 +31,10 @@ from cluster.encryption import (
 from cluster.facts import DropReason
 from cluster.membership.members import NOBODY, NodeId
 from cluster.messages import PushPull, Refusal
-from cluster.runtime.transport import FramedStream
+from cluster.runtime.network.stream import FramedStream
 from cluster.wire import SealError
 from tests.runtime.failures import raises_kind
-from tests.runtime.linked_nodes import exchanges, ping
+from tests.runtime.network.linked_nodes import exchanges, ping
 from tests.runtime.soon import soon
 
 OLD, NEW = b"an old secret of 32 characters..", b"a new secret of 32 characters..."

@@ -20,13 +20,13 @@ from cluster.messages import (
     ReplicaValue,
     ReplicaWritten,
 )
-from cluster.runtime import addresses
-from cluster.runtime.transport import FramedStream
-from cluster.runtime.transport_faults import TransportFault
+from cluster.runtime.network import addresses
+from cluster.runtime.network.faults import TransportFault
+from cluster.runtime.network.stream import FramedStream
 from cluster.store.versions import EMPTY
 from cluster.wire import LENGTH_BYTES, encode_frame
 from tests.runtime.failures import raises_kind
-from tests.runtime.linked_nodes import exchanges, ping, raw
+from tests.runtime.network.linked_nodes import exchanges, ping, raw
 from tests.runtime.soon import soon
 
 
@@ -159,7 +159,7 @@ async def test_broken_link_is_reconnected() -> None:
 async def test_simultaneous_connections_leave_one_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.transport.IDLE_S", 0.05)
+    monkeypatch.setattr("cluster.runtime.network.peer_link.IDLE_S", 0.05)
     async with exchanges("n1", "n2") as (a, b):
         a.send(b, 1)
         b.send(a, 2)
@@ -173,7 +173,7 @@ async def test_simultaneous_connections_leave_one_link(
 
 async def test_a_peer_too_slow_to_read_loses_its_link(monkeypatch: pytest.MonkeyPatch) -> None:
 
-    monkeypatch.setattr("cluster.runtime.transport.BACKLOG_BYTES_MAX", 100_000)
+    monkeypatch.setattr("cluster.runtime.network.stream.BACKLOG_BYTES_MAX", 100_000)
     with socket.create_server(("127.0.0.1", 0)) as stopped:
         address = addresses.bound_address(stopped)
         async with exchanges("n1") as (a,):
@@ -228,7 +228,7 @@ async def test_peer_without_a_valid_hello_is_disconnected(
 
 
 async def test_silent_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.runtime.transport.IDENTIFY_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("cluster.runtime.network.links.IDENTIFY_TIMEOUT_S", 0.05)
     async with exchanges("n1") as (a,):
         reader, writer = await raw(a.address)
         assert await reader.read() == b""
@@ -291,8 +291,8 @@ def test_both_ports_have_the_same_number() -> None:
 @pytest.fixture
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shorten the response deadlines to hundredths of a second."""
-    monkeypatch.setattr("cluster.runtime.transport.KEEPALIVE_INTERVAL_S", 0.02)
-    monkeypatch.setattr("cluster.runtime.transport.RESPONSE_TIMEOUT_US", 200_000)
+    monkeypatch.setattr("cluster.runtime.network.monitor.KEEPALIVE_INTERVAL_S", 0.02)
+    monkeypatch.setattr("cluster.runtime.network.monitor.RESPONSE_TIMEOUT_US", 200_000)
 
 
 class SilentPeer:
@@ -356,7 +356,7 @@ async def test_receive_only_peer_keeps_the_link_alive() -> None:
 async def test_datagram_from_the_peer_restarts_a_hung_connection_attempt(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("cluster.runtime.transport.DIAL_LOST_US", 0)
+    monkeypatch.setattr("cluster.runtime.network.dialler.DIAL_LOST_US", 0)
     async with exchanges("n1", "n2") as (a, b):
         a.faults.apply(TransportFault("cut", (b.name,)))
         a.send(b, 1)

@@ -26,7 +26,7 @@ from msgspec import Struct
 from cluster.rooms.execution import execute
 from cluster.rooms.jobs import RoomJob, printable
 from cluster.rooms.json_room import JsonBehaviour
-from cluster.runtime.room_files import (
+from cluster.runtime.rooms.files import (
     RoomFileError,
     RoomFileErrorKind,
     TimeLimit,

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from cluster.inputs import NamesChanged
 from cluster.membership.members import Address
-from cluster.runtime.addresses import (
+from cluster.runtime.network.addresses import (
     BindError,
     format_address,
     is_local,

@@ -16,131 +16,44 @@ doesn't justify the extra code.
 
 from __future__ import annotations
 
-import errno
 import os
 import threading
 import time
 from collections.abc import Callable, Iterator
-from hashlib import blake2b
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, Final
-from zlib import crc32
 
 import lmdb
-import msgspec
-from lmdb.verify import VerifyError, verify
-from msgspec import Struct
 
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.inputs import CorruptionKind
 from cluster.membership.members import NodeId
 from cluster.runtime import clock
-from cluster.runtime.datadir import (
+from cluster.runtime.storage.data_file import classify_lmdb_error, open_environment
+from cluster.runtime.storage.datadir import (
     Identity,
-    StoreError,
-    can_file_grow,
     claim_directory,
-    classify_os_error,
     lock_directory,
     mark_older_copy,
     raise_epoch,
 )
-from cluster.store.versions import EMPTY, POSITION_BYTES, Record, leaf_range, position
-from cluster.undecodable import UNDECODABLE
-
-
-def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
-    """Extend a truncated LMDB file if only unused pages are missing. Raise `lmdb.CorruptedError` if
-    pages with data are missing.
-
-    LMDB doesn't write free pages at the end of its file, so a short file can be intact. But LMDB
-    aborts the process when it follows a reference to a page that is missing or filled with zeros.
-    If the last page is missing or zeroed, this function therefore verifies the file in Python
-    first, which reads the whole file.
-    """
-    file, page_bytes = path / "data.mdb", env.stat()["psize"]
-    last_page_at = env.info()["last_pgno"] * page_bytes
-    with file.open("rb") as opened:
-        last_page = os.pread(opened.fileno(), page_bytes, last_page_at)
-    if len(last_page) == page_bytes and any(last_page):
-        return
-    try:
-        problems = verify(str(path))
-    except VerifyError as error:
-        problems = [str(error)]
-    if problems:
-        env.close()
-        raise lmdb.CorruptedError(problems[0])
-    if len(last_page) < page_bytes:
-        os.truncate(file, last_page_at + page_bytes)
-
-
-DISK_FULL: Final = "the disk is full"  # verbatim
-"""The start of `Store.last_error` on a full disk. The `status` command of earlier releases matches it."""
-
-
-def _corruption_message(path: Path) -> str:
-    return (
-        f"{path / 'data.mdb'} is damaged. Move the file away and restart the node. The "
-        "other nodes will restore its data."
-    )
-
-
-def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
-    """Convert an LMDB exception to a `StoreError`. LMDB provides the errno only in the message
-    text.
-    """
-    text = str(error)
-    if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
-        return StoreError(_corruption_message(path), kind="store-damaged")
-    for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
-        if os.strerror(number) in text:
-            return classify_os_error(path, OSError(number, text))
-    message = f"Cannot open the store in {path}: {text}. Choose another --data directory."
-    return StoreError(message, kind="directory-unusable")
-
-
-def open_environment(path: Path) -> tuple[lmdb.Environment, Any, Any, Any]:
-    """Open the data file, and return it with its tables of records, hints and metadata."""
-    try:
-        on_disk = path / "data.mdb"
-        used = on_disk.stat().st_size if on_disk.exists() else 0
-        env = lmdb.Environment(
-            str(path),
-            map_size=max(MAP_BYTES, used * 2),
-            max_dbs=3,
-            max_spare_txns=4,
-            readahead=False,
-        )
-        extend_truncated_file(path, env)
-        return env, env.open_db(b"records"), env.open_db(b"hints"), env.open_db(b"meta")
-    except OSError as error:
-        raise classify_os_error(path, error) from None
-    except lmdb.Error as error:
-        raise classify_lmdb_error(path, error) from None
-
-
-def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
-    """Return the message for an error that prevents opening the store."""
-    return str(classify_lmdb_error(path, error))
-
-
-Table = dict[bytes, bytes | None]
-"""Pending writes to one table, by database key. A value of None deletes the key."""
-
-
-class StoredRecord(Struct, frozen=True, array_like=True, gc=False):
-    key: bytes
-    record: Record
-
-
-class StoredHint(Struct, frozen=True, array_like=True):
-    target: NodeId
-    partition: int
-    key: bytes
-    at: int
-
+from cluster.runtime.storage.health import DiskHealth
+from cluster.runtime.storage.layout import (
+    FORMAT,
+    StoredHint,
+    StoredRecord,
+    Table,
+    add_checksum,
+    encode,
+    hint_key,
+    meta_key,
+    read_hint,
+    read_record,
+    record_key,
+    strip_checksum,
+)
+from cluster.store.versions import EMPTY, Record, leaf_range
 
 CACHE_RECORDS_MAX: Final = 16_384
 """Maximum number of records in the cache. The cache is cleared when it is full."""
@@ -149,42 +62,6 @@ CACHE_VALUE_BYTES_MAX: Final = 1_024
 
 NOT_QUEUED: Final = StoredRecord(b"", Record(EMPTY))
 """Sentinel that means that no write is queued for a key. Compare it by identity."""
-
-FORMAT: Final = 2
-"""Current version of the storage format. Format 1 had no checksums."""
-CHECKSUM_BYTES: Final = 4
-
-encode = msgspec.msgpack.Encoder().encode
-decode_row = msgspec.msgpack.Decoder(StoredRecord).decode
-decode_hint = msgspec.msgpack.Decoder(StoredHint).decode
-
-
-def add_checksum(blob: bytes) -> bytes:
-    return crc32(blob).to_bytes(CHECKSUM_BYTES, "big") + blob
-
-
-def strip_checksum(stored: bytes) -> bytes | None:
-    """Verify and remove the checksum of a stored value. Return None if the checksum is wrong."""
-    blob = stored[CHECKSUM_BYTES:]
-    return blob if stored[:CHECKSUM_BYTES] == crc32(blob).to_bytes(CHECKSUM_BYTES, "big") else None
-
-
-def read_record(stored: bytes) -> StoredRecord | None:
-    """Decode a stored record, or return None if it is corrupt."""
-    blob = strip_checksum(stored)
-    try:
-        return None if blob is None else decode_row(blob)
-    except UNDECODABLE:
-        return None
-
-
-def read_hint(stored: bytes) -> StoredHint | None:
-    """Decode a stored hint, or return None if it is corrupt."""
-    blob = strip_checksum(stored)
-    try:
-        return None if blob is None else decode_hint(blob)
-    except UNDECODABLE:
-        return None
 
 
 class Batch:
@@ -205,35 +82,7 @@ class Batch:
         """CPU time that the commit used, in seconds."""
 
 
-def record_key(partition: int, key: bytes) -> bytes:
-    return partition.to_bytes(2, "big") + position(key)
-
-
-def hint_key(target: str, partition: int, key: bytes) -> bytes:
-    owner = target.encode()
-    encoded = len(owner).to_bytes(2, "big") + owner + partition.to_bytes(2, "big") + key
-    return blake2b(encoded, digest_size=POSITION_BYTES).digest()
-
-
-def meta_key(name: str) -> bytes:
-    return blake2b(name.encode(), digest_size=POSITION_BYTES).digest()
-
-
-MAP_BYTES: Final = 1 << 30
-"""Initial size of the memory map, which uses address space but no disk space. It doubles when full.
-"""
-FULL_BYTES: Final = 1 << 20
-"""Threshold of free space in bytes, below which a failed commit is attributed to a full disk."""
 MAP_BYTES_MAX: Final = 1 << 40
-WRITE_ERROR_EXPIRY_US: Final = 180_000_000
-"""Time after a rejected write until a smaller successful write may clear the error. Anti-entropy
-retries the rejected write sooner than this.
-"""
-
-FILE_CHECK_INTERVAL_US: Final = 1_000_000
-"""Interval between checks that the data file still exists, even if there are no writes."""
-PROBE_US: Final = 10_000_000
-"""Interval between probes that test whether the disk would now accept a rejected write."""
 
 CORRUPT_KEYS_MAX: Final = 65_536
 """Maximum number of corrupt database keys to track. Further corrupt keys are not reported."""
@@ -253,108 +102,6 @@ COMMIT_DELAY_FACTOR: Final = 5
 of twenty records writes few more pages than a commit of ten.
 """
 COMMIT_DELAY_MAX_S: Final = 0.005
-
-
-class DiskHealth:
-    """The current error of a data directory. `wake` schedules a function on the event loop."""
-
-    def __init__(self, path: Path, wake: Callable[[Callable[[], None]], object]) -> None:
-        self._path = path
-        self._wake = wake
-        self._file = str(path / "data.mdb")
-        self._opened = os.stat(self._file)
-        self._missing_file_error, self._file_checked_at = "", 0
-        """Error message if the data file is missing, and the time of the latest check."""
-        self._disk_full_error = ""
-        self._write_error, self._refused_bytes, self._refused_at = "", 0, 0
-        """Reason, largest size and latest time of the writes that were rejected although the disk
-        has free space, for example because of a quota.
-        """
-        self._probed_at = 0
-
-    def commit_succeeded(self, written: int) -> None:
-        if self._write_error and (
-            written >= self._refused_bytes or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
-        ):
-            self._write_error, self._refused_bytes = "", 0
-
-    def commit_failed(self, written: int, reason: str) -> None:
-        if reason not in (self._disk_full_error, self._missing_file_error):
-            self._write_error, self._refused_at = reason, clock.now()
-            self._refused_bytes = max(self._refused_bytes, written, 1)
-
-    def describe(self, error: Exception) -> str:
-        """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
-        if self._missing_file_error or self._has_space():
-            return str(error)
-        self._disk_full_error = (
-            f"{DISK_FULL}: free some space on the data volume of {self._path.name}"
-        )
-        return self._disk_full_error
-
-    def _has_space(self) -> bool:
-        try:
-            disk = os.statvfs(self._path)
-        except FileNotFoundError:
-            return True  # A missing directory is reported separately.
-        return disk.f_bavail * disk.f_frsize >= FULL_BYTES
-
-    def check_data_file(self) -> str:
-        """Check that the open data file still exists at its path. Return an error message if it
-        doesn't, or "" otherwise.
-
-        A deleted or unmounted file still accepts writes, but they are lost when the process exits.
-        """
-        self._file_checked_at = clock.now()
-        try:
-            exists = os.path.samestat(self._opened, os.stat(self._file))
-        except (FileNotFoundError, NotADirectoryError):
-            exists = False
-        except OSError:
-            exists = True  # The state is unknown. The next write reports any disk error.
-        self._missing_file_error = "" if exists else (
-            f"the data directory is gone: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
-        )  # fmt: skip
-        return self._missing_file_error
-
-    @property
-    def last_error(self) -> str:
-        """The current storage error, or "" if there is none.
-
-        An error is reported while the data file is missing, while the disk is full, and after a
-        rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
-        """
-        if clock.now() - self._file_checked_at > FILE_CHECK_INTERVAL_US:
-            self.check_data_file()
-        if self._missing_file_error:
-            return self._missing_file_error
-        if self._disk_full_error and self._has_space():
-            self._disk_full_error = ""
-        quiet_since = max(self._refused_at, self._probed_at)
-        if self._write_error and clock.now() - quiet_since > PROBE_US:
-            self._probed_at = clock.now()
-            threading.Thread(target=self._probe, name="probe", daemon=True).start()
-        return self._disk_full_error or self._write_error
-
-    @property
-    def is_full(self) -> bool:
-        """Whether the most recent storage error was caused by a full disk."""
-        return bool(self._disk_full_error) and not self._missing_file_error
-
-    def _probe(self) -> None:
-        """Test whether the disk now accepts a write as large as the one that failed.
-
-        This method runs in its own thread. The test is needed to clear the error, because the
-        failed write might never be retried.
-        """
-        refused_at = self._refused_at
-
-        def clear_error() -> None:
-            if self._refused_at == refused_at:
-                self._write_error, self._refused_bytes = "", 0
-
-        if can_file_grow(self._path / "data.mdb", self._refused_bytes):
-            self._wake(clear_error)
 
 
 class Store:

@@ -24,7 +24,7 @@ import cluster
 from cluster.errors import ClassifiedError
 from cluster.rooms.jobs import RESULT_BYTES_MAX, printable
 from cluster.runtime.node_log import LOG
-from cluster.runtime.room_worker import FRAME_HEADER
+from cluster.runtime.rooms.worker import FRAME_HEADER
 
 GUARD_CODE: Final = "import os; os.read(0, 1); os.killpg(0, 9)"
 GRACE_S: Final = 0.05
@@ -82,7 +82,7 @@ class WorkerProcess(asyncio.Protocol):
             None, (str(Path(cluster.__file__).parents[1]), os.environ.get("PYTHONPATH"))
         )
         worker = subprocess.Popen(
-            [sys.executable, "-P", "-m", "cluster.runtime.room_worker", str(descriptor)],
+            [sys.executable, "-P", "-m", "cluster.runtime.rooms.worker", str(descriptor)],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

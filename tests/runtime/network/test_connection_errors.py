@@ -15,7 +15,7 @@ import pytest
 from cluster.api.client import PeerClient
 from cluster.api.http_client import HttpApiClient
 from cluster.messages import Refusal
-from cluster.runtime import addresses
+from cluster.runtime.network import addresses
 from cluster.runtime.process import ShutdownRequests
 from tests.runtime.broken_connections import LOOPS, connect
 from tests.runtime.soon import soon

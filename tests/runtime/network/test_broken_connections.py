@@ -20,8 +20,8 @@ from cluster.encryption import Keyring
 from cluster.inputs import Requested, RequestId
 from cluster.membership.members import NOBODY, Address, NodeId
 from cluster.messages import ClientCall, GetRequest, Hello, Packet, Refusal
-from cluster.runtime import addresses
-from cluster.runtime.transport import AnswerReceiver, ClientConnection
+from cluster.runtime.network import addresses
+from cluster.runtime.network.clients import AnswerReceiver, ClientConnection
 from cluster.wire import encode_frame
 from tests.runtime.broken_connections import (
     BREAKS,
@@ -33,7 +33,7 @@ from tests.runtime.broken_connections import (
     escaped_exceptions,
     turns,
 )
-from tests.runtime.linked_nodes import Exchange, exchanges, ping
+from tests.runtime.network.linked_nodes import Exchange, exchanges, ping
 from tests.runtime.soon import soon
 
 STEPS_MAX = 10_000

@@ -11,57 +11,27 @@ therefore runs as a process (`serve`) and on virtual time in tests.
 
 from __future__ import annotations
 
-import os
-import select
-import sys
-from collections import deque
-from collections.abc import Callable, Iterator
-from enum import IntEnum
-from heapq import heappop, heappush
+from collections.abc import Callable
 from random import Random
 from typing import Final, Literal, cast
 
 import msgspec
-from msgspec import UNSET, Raw, Struct, UnsetType
+from msgspec import Raw, UnsetType
 from msgspec.structs import replace
 
 from cluster.config import LAN, MS, SECOND, Config, DataConfig, ObserveConfig, RingConfig
 from cluster.effects import (
-    CancelTimer,
-    DeliverToListeners,
-    DiskWrite,
-    DropAll,
-    DropHint,
-    DropRecord,
-    Effect,
-    Emit,
-    Halt,
-    Persist,
-    PutHint,
-    PutMeta,
-    PutRecord,
-    Reply,
     Response,
-    Send,
-    SetTimer,
     TopicHistory,
 )
 from cluster.facts import Fact
 from cluster.inputs import (
-    Booted,
-    Input,
     LinksCommand,
-    Persisted,
     PublishCommand,
-    Received,
     Request,
-    Requested,
-    RequestId,
-    TimerFired,
-    TimerKey,
     TopicQuery,
 )
-from cluster.membership.members import Address, NodeId
+from cluster.membership.members import NodeId
 from cluster.messages import (
     BroadcastItem,
     GetRequest,
@@ -71,11 +41,18 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.node import Node
-from cluster.runtime.clock import now
+from cluster.runtime.maelstrom.host import MaelstromHost
+from cluster.runtime.maelstrom.protocol import (
+    PEER,
+    Body,
+    Code,
+    MaelstromMessage,
+    MalformedLineError,
+    decode,
+    encode,
+)
 from cluster.store.crdt import CounterAdd, SetAdd, typed
-from cluster.store.versions import Record, Versions, leaf_range, position
-from cluster.undecodable import UNDECODABLE
+from cluster.store.versions import Versions
 from cluster.wire import MalformedMessageError
 from cluster.wire import decode as decode_packet
 from cluster.wire import encode as encode_packet
@@ -108,272 +85,6 @@ def config_for(copies: int, flush_ms: int) -> Config:
     )
 
 
-LINE_BYTES_MAX: Final = 32 * 1_048_576
-"""Maximum length of an input line in bytes. A longer line makes the process exit."""
-PEER: Final = "masterless"
-"""Message type that carries masterless packets between nodes."""
-
-
-class Code(IntEnum):
-    """Error codes from Maelstrom's doc/protocol.md. TIMEOUT and CRASH mean an unknown outcome."""
-
-    TIMEOUT = 0
-    NODE_NOT_FOUND = 1
-    NOT_SUPPORTED = 10
-    TEMPORARILY_UNAVAILABLE = 11
-    MALFORMED_REQUEST = 12
-    CRASH = 13
-    ABORT = 14
-    KEY_DOES_NOT_EXIST = 20
-    KEY_ALREADY_EXISTS = 21
-    PRECONDITION_FAILED = 22
-    TXN_CONFLICT = 30
-
-    @property
-    def definite(self) -> bool:
-        """Whether the error guarantees that the request was not applied and never will be."""
-        return self not in (Code.TIMEOUT, Code.CRASH)
-
-
-class Body(Struct, frozen=True):
-    """The body of a Maelstrom message, with the fields of all supported message types."""
-
-    type: str
-    msg_id: int | None = None
-    in_reply_to: int | None = None
-    node_id: str = ""
-    node_ids: tuple[str, ...] = ()
-    topology: dict[str, tuple[str, ...]] | None = None
-    echo: Raw | UnsetType = UNSET
-    message: Raw | UnsetType = UNSET
-    element: Raw | UnsetType = UNSET
-    delta: int | UnsetType = UNSET
-    packet: bytes = b""
-    """A packet in the masterless wire format, encoded as Base64 in JSON."""
-
-
-class MaelstromMessage(Struct, frozen=True):
-    """One line of Maelstrom's protocol. Payloads stay raw JSON, so they are returned unchanged."""
-
-    src: str
-    dest: str
-    body: Body
-
-
-class _BodyHeader(Struct, frozen=True):
-    type: str = ""
-    msg_id: int | None = None
-
-
-class _PartialMessage(Struct, frozen=True):
-    src: str
-    dest: str
-    body: _BodyHeader
-
-
-class MalformedLineError(ValueError):
-    """An input line is not a valid message. `asker` and `msg_id` identify the request, if known."""
-
-    def __init__(self, why: str, asker: str = "", msg_id: int | None = None) -> None:
-        super().__init__(why)
-        self.asker = asker
-        self.msg_id = msg_id
-
-
-_decoder = msgspec.json.Decoder(MaelstromMessage)
-_partial_decoder = msgspec.json.Decoder(_PartialMessage)
-_encoder = msgspec.json.Encoder()
-
-
-def decode(data: bytes) -> MaelstromMessage:
-    """Decode one input line. Raise `MalformedLineError` if it is not a valid message."""
-    try:
-        return _decoder.decode(data)
-    except UNDECODABLE as error:
-        try:
-            partial = _partial_decoder.decode(data)
-        except UNDECODABLE:
-            raise MalformedLineError(str(error)) from None
-        raise MalformedLineError(str(error), partial.src, partial.body.msg_id) from None
-
-
-def encode(src: str, dest: str, body: dict[str, object]) -> bytes:
-    return _encoder.encode({"src": src, "dest": dest, "body": body}) + b"\n"
-
-
-class MemoryRecords:
-    """In-memory implementation of `Records`. Maelstrom never restarts a node with its old data."""
-
-    def __init__(self) -> None:
-        self._records: dict[int, dict[bytes, Record]] = {}
-        self._hints: dict[tuple[NodeId, int, bytes], int] = {}
-        self._metas: dict[str, bytes] = {}
-
-    def apply(self, writes: tuple[DiskWrite, ...]) -> None:
-        for write in writes:
-            match write:
-                case PutRecord(partition, key, record):
-                    self._records.setdefault(partition, {})[key] = record
-                case DropRecord(partition, key):
-                    self._records.get(partition, {}).pop(key, None)
-                case PutHint(target, partition, key, at):
-                    self._hints[target, partition, key] = at
-                case DropHint(target, partition, key):
-                    self._hints.pop((target, partition, key), None)
-                case PutMeta(name, blob):
-                    self._metas[name] = blob
-                case DropAll():
-                    self._records.clear()
-                    self._hints.clear()
-
-    def load(self, partition: int, key: bytes) -> Record | None:
-        return self._records.get(partition, {}).get(key)
-
-    def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
-        """Return the next page of a partition's records in hash order. The page starts after the
-        key `after` and has about `bytes_max` bytes.
-        """
-        return self.leaf(partition, 0, 1, after, bytes_max)
-
-    def leaf(
-        self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
-    ) -> list[tuple[bytes, Record]]:
-        """Return the next page of the records in one Merkle tree leaf. The page starts after the
-        key `after` and has about `bytes_max` bytes.
-        """
-        records = self._records.get(partition, {})
-        first, end = leaf_range(leaf, leaves)
-        begin = max(first, position(after)) if after else first
-        order = sorted(
-            (key_position, key) for key in records if begin < (key_position := position(key)) < end
-        )
-        page: list[tuple[bytes, Record]] = []
-        size = 0
-        for _, key in order:
-            if page and size >= bytes_max:
-                break
-            record = records[key]
-            page.append((key, record))
-            size += len(key) + sum(len(s.value or b"") for s in record.versions.siblings)
-        return page
-
-    def keys(self, partition: int) -> int:
-        return len(self._records.get(partition, ()))
-
-    def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
-        for (target, partition, key), at in list(self._hints.items()):
-            yield target, partition, key, at
-
-    def meta(self, name: str) -> bytes | None:
-        return self._metas.get(name)
-
-
-PORT: Final = ":1"
-"""Placeholder port. An address requires a port, but Maelstrom identifies nodes only by name."""
-
-ResponseCallback = Callable[[Response], None]
-
-
-def address_of(name: str) -> Address:
-    return Address(name + PORT)
-
-
-class MaelstromHost:
-    """A driver that runs one `Node` with in-memory storage, and sends its messages through
-    callbacks.
-    """
-
-    def __init__(
-        self,
-        name: str,
-        epoch: int,
-        config: Config,
-        rng: Random,
-        send: Callable[[str, Packet], None],
-        tell: Callable[[Fact], None],
-    ) -> None:
-        self._send = send
-        self._on_fact = tell
-        self._memory = MemoryRecords()
-        address = address_of(name)
-        self.node = Node(NodeId(name), epoch, address, address, config, self._memory, rng)
-        self.halted = ""
-        """The reason why the node halted, or "" while it is running."""
-        self._now = 0
-        self._inbox: deque[Input] = deque()
-        self._timers: dict[TimerKey, int] = {}
-        self._heap: list[tuple[int, TimerKey]] = []
-        self._callbacks: dict[RequestId, ResponseCallback] = {}
-        self._last_request = 0
-        self._busy = False
-
-    # --- inputs ---------------------------------------------------------------------------------
-
-    def boot(self, seeds: tuple[str, ...], pid: int, now: int) -> None:
-        self._feed(Booted(tuple(map(address_of, seeds)), pid), now)
-
-    def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
-        self._feed(Received(packet, address_of(source), size), now)
-
-    def submit(self, request: Request, then: ResponseCallback, now: int) -> None:
-        """Submit a request. `then` is called once with the response, possibly before this method
-        returns.
-        """
-        self._last_request += 1
-        request_id = RequestId(self._last_request)
-        self._callbacks[request_id] = then
-        self._feed(Requested(request_id, request), now)
-
-    def due(self) -> int | None:
-        """Return the deadline of the next timer in microseconds, or None if no timer is set."""
-        while self._heap and self._timers.get(self._heap[0][1]) != self._heap[0][0]:
-            heappop(self._heap)
-        return self._heap[0][0] if self._heap else None
-
-    def tick(self, now: int) -> None:
-        """Fire every timer that is due by `now`."""
-        while (due := self.due()) is not None and due <= now and not self.halted:
-            _, timer = heappop(self._heap)
-            del self._timers[timer]
-            self._feed(TimerFired(timer, due), now)
-
-    # --- effects --------------------------------------------------------------------------------
-
-    def _feed(self, event: Input, now: int) -> None:
-        self._now = now
-        self._inbox.append(event)
-        if self._busy:
-            return
-        self._busy = True
-        try:
-            while self._inbox and not self.halted:
-                for effect in self.node.handle(self._inbox.popleft(), self._now):
-                    self._perform(effect)
-        finally:
-            self._busy = False
-
-    def _perform(self, effect: Effect) -> None:
-        match effect:
-            case Send(_, address, _, packet):
-                self._send(address.removesuffix(PORT), packet)
-            case Emit(fact):
-                self._on_fact(fact)
-            case SetTimer(timer, due):
-                self._timers[timer] = due
-                heappush(self._heap, (due, timer))
-            case CancelTimer(timer):
-                self._timers.pop(timer, None)
-            case Persist(token, writes):
-                self._memory.apply(writes)
-                self._inbox.append(Persisted(token))
-            case Reply(request, response):
-                self._callbacks.pop(request)(response)
-            case DeliverToListeners():
-                pass  # Maelstrom's clients poll with `TopicQuery` instead of subscribing.
-            case Halt(reason):
-                self.halted = reason
-
-
 Workload = Literal["echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter"]
 Answer = dict[str, object]
 
@@ -389,7 +100,7 @@ ELEMENT_CHARACTERS_MAX: Final = 65_536
 INIT_WAIT_US: Final = 3 * SECOND
 """Maximum time to wait for peers before replying to `init`."""
 EPOCH_US: Final = MS
-"""The unit of boot epochs (`cluster.runtime.datadir`)."""
+"""The unit of boot epochs (`cluster.runtime.storage.datadir`)."""
 TOPIC: Final = "broadcast"
 KEY: Final = b"maelstrom"
 """The single key that stores the set or the counter."""
@@ -657,55 +368,3 @@ def _decode_value(versions: Versions, workload: Workload) -> object:
 
 def _ignore(_response: Response) -> None:
     """Discard the response to a request whose result is not needed."""
-
-
-CHUNK_BYTES: Final = 1_048_576
-
-
-def log_error(text: str) -> None:
-    print(text, file=sys.stderr, flush=True)  # noqa: T201
-
-
-def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
-    """Run a Maelstrom node until standard input is closed, and return the exit status."""
-    adapter = MaelstromAdapter(
-        workload,
-        Random(os.urandom(16)),
-        pid=os.getpid(),
-        flush_ms=flush_ms,
-        follow_topology=follow_topology,
-        complain=log_error,
-    )
-    source, buffer = sys.stdin.fileno(), bytearray()
-    while not adapter.halted:
-        due = adapter.due()
-        timeout = None if due is None else max(0, due - now()) / 1e6
-        ready, _, _ = select.select([source], [], [], timeout)
-        output: list[bytes] = []
-        if ready:
-            chunk = os.read(source, CHUNK_BYTES)
-            if not chunk:
-                return 0
-            buffer += chunk
-            *lines, rest = buffer.split(b"\n")
-            buffer = bytearray(rest)
-            if len(buffer) > LINE_BYTES_MAX:
-                log_error(
-                    f"an input line exceeds {LINE_BYTES_MAX} bytes. This command expects "
-                    "Maelstrom's protocol on standard input."
-                )
-                return 1
-            for line in lines:
-                if line.strip():
-                    output += adapter.handle_line(bytes(line), now())
-        output += adapter.tick(now())
-        if output:
-            _write(b"".join(output))
-    log_error(f"the node stopped: {adapter.halted}")
-    return 1
-
-
-def _write(data: bytes) -> None:
-    view = memoryview(data)
-    while view:
-        view = view[os.write(sys.stdout.fileno(), view) :]

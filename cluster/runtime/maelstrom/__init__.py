@@ -1,0 +1,1 @@
+"""A driver that runs Maelstrom's workloads on masterless nodes."""

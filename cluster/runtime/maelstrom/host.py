@@ -1,0 +1,221 @@
+"""Runs one node with in-memory storage and without I/O."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from heapq import heappop, heappush
+from random import Random
+from typing import Final
+
+from cluster.config import Config
+from cluster.effects import (
+    CancelTimer,
+    DeliverToListeners,
+    DiskWrite,
+    DropAll,
+    DropHint,
+    DropRecord,
+    Effect,
+    Emit,
+    Halt,
+    Persist,
+    PutHint,
+    PutMeta,
+    PutRecord,
+    Reply,
+    Response,
+    Send,
+    SetTimer,
+)
+from cluster.facts import Fact
+from cluster.inputs import (
+    Booted,
+    Input,
+    Persisted,
+    Received,
+    Request,
+    Requested,
+    RequestId,
+    TimerFired,
+    TimerKey,
+)
+from cluster.membership.members import Address, NodeId
+from cluster.messages import (
+    Packet,
+)
+from cluster.node import Node
+from cluster.store.versions import Record, leaf_range, position
+
+
+class MemoryRecords:
+    """In-memory implementation of `Records`. Maelstrom never restarts a node with its old data."""
+
+    def __init__(self) -> None:
+        self._records: dict[int, dict[bytes, Record]] = {}
+        self._hints: dict[tuple[NodeId, int, bytes], int] = {}
+        self._metas: dict[str, bytes] = {}
+
+    def apply(self, writes: tuple[DiskWrite, ...]) -> None:
+        for write in writes:
+            match write:
+                case PutRecord(partition, key, record):
+                    self._records.setdefault(partition, {})[key] = record
+                case DropRecord(partition, key):
+                    self._records.get(partition, {}).pop(key, None)
+                case PutHint(target, partition, key, at):
+                    self._hints[target, partition, key] = at
+                case DropHint(target, partition, key):
+                    self._hints.pop((target, partition, key), None)
+                case PutMeta(name, blob):
+                    self._metas[name] = blob
+                case DropAll():
+                    self._records.clear()
+                    self._hints.clear()
+
+    def load(self, partition: int, key: bytes) -> Record | None:
+        return self._records.get(partition, {}).get(key)
+
+    def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
+        """Return the next page of a partition's records in hash order. The page starts after the
+        key `after` and has about `bytes_max` bytes.
+        """
+        return self.leaf(partition, 0, 1, after, bytes_max)
+
+    def leaf(
+        self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
+    ) -> list[tuple[bytes, Record]]:
+        """Return the next page of the records in one Merkle tree leaf. The page starts after the
+        key `after` and has about `bytes_max` bytes.
+        """
+        records = self._records.get(partition, {})
+        first, end = leaf_range(leaf, leaves)
+        begin = max(first, position(after)) if after else first
+        order = sorted(
+            (key_position, key) for key in records if begin < (key_position := position(key)) < end
+        )
+        page: list[tuple[bytes, Record]] = []
+        size = 0
+        for _, key in order:
+            if page and size >= bytes_max:
+                break
+            record = records[key]
+            page.append((key, record))
+            size += len(key) + sum(len(s.value or b"") for s in record.versions.siblings)
+        return page
+
+    def keys(self, partition: int) -> int:
+        return len(self._records.get(partition, ()))
+
+    def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
+        for (target, partition, key), at in list(self._hints.items()):
+            yield target, partition, key, at
+
+    def meta(self, name: str) -> bytes | None:
+        return self._metas.get(name)
+
+
+PORT: Final = ":1"
+"""Placeholder port. An address requires a port, but Maelstrom identifies nodes only by name."""
+
+ResponseCallback = Callable[[Response], None]
+
+
+def address_of(name: str) -> Address:
+    return Address(name + PORT)
+
+
+class MaelstromHost:
+    """A driver that runs one `Node` with in-memory storage, and sends its messages through
+    callbacks.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        epoch: int,
+        config: Config,
+        rng: Random,
+        send: Callable[[str, Packet], None],
+        tell: Callable[[Fact], None],
+    ) -> None:
+        self._send = send
+        self._on_fact = tell
+        self._memory = MemoryRecords()
+        address = address_of(name)
+        self.node = Node(NodeId(name), epoch, address, address, config, self._memory, rng)
+        self.halted = ""
+        """The reason why the node halted, or "" while it is running."""
+        self._now = 0
+        self._inbox: deque[Input] = deque()
+        self._timers: dict[TimerKey, int] = {}
+        self._heap: list[tuple[int, TimerKey]] = []
+        self._callbacks: dict[RequestId, ResponseCallback] = {}
+        self._last_request = 0
+        self._busy = False
+
+    # --- inputs ---------------------------------------------------------------------------------
+
+    def boot(self, seeds: tuple[str, ...], pid: int, now: int) -> None:
+        self._feed(Booted(tuple(map(address_of, seeds)), pid), now)
+
+    def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
+        self._feed(Received(packet, address_of(source), size), now)
+
+    def submit(self, request: Request, then: ResponseCallback, now: int) -> None:
+        """Submit a request. `then` is called once with the response, possibly before this method
+        returns.
+        """
+        self._last_request += 1
+        request_id = RequestId(self._last_request)
+        self._callbacks[request_id] = then
+        self._feed(Requested(request_id, request), now)
+
+    def due(self) -> int | None:
+        """Return the deadline of the next timer in microseconds, or None if no timer is set."""
+        while self._heap and self._timers.get(self._heap[0][1]) != self._heap[0][0]:
+            heappop(self._heap)
+        return self._heap[0][0] if self._heap else None
+
+    def tick(self, now: int) -> None:
+        """Fire every timer that is due by `now`."""
+        while (due := self.due()) is not None and due <= now and not self.halted:
+            _, timer = heappop(self._heap)
+            del self._timers[timer]
+            self._feed(TimerFired(timer, due), now)
+
+    # --- effects --------------------------------------------------------------------------------
+
+    def _feed(self, event: Input, now: int) -> None:
+        self._now = now
+        self._inbox.append(event)
+        if self._busy:
+            return
+        self._busy = True
+        try:
+            while self._inbox and not self.halted:
+                for effect in self.node.handle(self._inbox.popleft(), self._now):
+                    self._perform(effect)
+        finally:
+            self._busy = False
+
+    def _perform(self, effect: Effect) -> None:
+        match effect:
+            case Send(_, address, _, packet):
+                self._send(address.removesuffix(PORT), packet)
+            case Emit(fact):
+                self._on_fact(fact)
+            case SetTimer(timer, due):
+                self._timers[timer] = due
+                heappush(self._heap, (due, timer))
+            case CancelTimer(timer):
+                self._timers.pop(timer, None)
+            case Persist(token, writes):
+                self._memory.apply(writes)
+                self._inbox.append(Persisted(token))
+            case Reply(request, response):
+                self._callbacks.pop(request)(response)
+            case DeliverToListeners():
+                pass  # Maelstrom's clients poll with `TopicQuery` instead of subscribing.
+            case Halt(reason):
+                self.halted = reason

@@ -1,0 +1,1 @@
+"""The UDP and TCP transport of a node. `datagrams` and `links` are its entry points."""

@@ -1,0 +1,168 @@
+"""UDP transport. A datagram carries one probe or gossip packet, and invalid datagrams are dropped."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Protocol, cast
+
+from cluster.config import PACKET_BYTES_MAX
+from cluster.inputs import Received
+from cluster.membership.members import NOBODY, Address, NodeId
+from cluster.messages import (
+    Packet,
+    Ping,
+)
+from cluster.runtime.network.addresses import format_address, mapped_host, parse_address, plain_host
+from cluster.runtime.network.faults import TransportFaults
+from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.receivers import (
+    INCOMING_CUT,
+    NO_SECRET_HERE,
+    OUTGOING_CUT,
+    CodedDetail,
+    PacketReceiver,
+)
+from cluster.runtime.network.sent_bytes import SentBytes
+from cluster.wire import (
+    DATAGRAM_MARK,
+    MalformedMessageError,
+    SealError,
+    decode,
+    encode,
+)
+
+if TYPE_CHECKING:
+    from cluster.encryption import Keyring  # Importing it adds 30 ms to startup.
+
+
+class DatagramReceiver(PacketReceiver, Protocol):
+    def datagram_from(self, name: NodeId, source: Address) -> None:
+        """Record that a datagram arrived from a peer. This is called just before `arrived`."""
+        ...
+
+
+class Datagrams(asyncio.DatagramProtocol):
+    """One node's UDP socket."""
+
+    def __init__(
+        self,
+        listener: DatagramReceiver,
+        faults: TransportFaults,
+        ring: Keyring | None = None,
+        reachability: Reachability | None = None,
+        name: NodeId = NOBODY,
+    ) -> None:
+        self._reachability = reachability or Reachability()
+        self._listener = listener
+        self._seal = None if ring is None else ring.datagrams(self._put_sealed, name)
+        self._faults = faults
+        self.bytes_out = 0
+        """Bytes sent since the caller last reset this counter."""
+        self.sent_bytes = SentBytes()
+        self._transport: asyncio.DatagramTransport | None = None
+        self._bound_host = ""
+        """The host that the socket is bound to."""
+
+    def send(self, to: NodeId, address: Address, packet: Packet) -> None:
+        destination = parse_address(address)
+        if destination is None:
+            self._listener.rejected("unknown", address, "invalid destination address")
+            return
+        data = encode(packet)
+        self.sent_bytes.add(packet, len(data))
+        if to and type(packet.body) is Ping:
+            self._reachability.probe_sent(to, address)
+        faults = self._faults
+        if faults.active:
+            if faults.is_cut(to, address, "out"):
+                self._listener.rejected("cut", to or address, OUTGOING_CUT)
+                return
+            if faults.should_drop(to, address):
+                self._listener.rejected(
+                    "loss", to or address, "outgoing packet dropped by injected loss"
+                )
+                return
+            delay_us = faults.delay_for_packet_us(to, address, stream=False)
+            if delay_us:
+                loop = asyncio.get_running_loop()
+                loop.call_later(delay_us / 1e6, self._put, data, destination, to)
+                return
+        self._put(data, destination, to)
+
+    def _put(self, data: bytes, destination: tuple[str, int], to: NodeId) -> None:
+        self._put_sealed(
+            data if self._seal is None else self._seal.seal(data, destination, to), destination
+        )
+
+    def _put_sealed(self, data: bytes, destination: tuple[str, int]) -> None:
+        transport = self._transport
+        if transport is None or transport.is_closing():
+            return
+        host, port = destination
+        if self._bound_host == "::":
+            host = mapped_host(host)
+        elif (":" in host) != (":" in self._bound_host):
+            families = ("IPv6", "IPv4") if ":" in host else ("IPv4", "IPv6")
+            detail = "has an {} address, but this node sends from an {} address".format(*families)
+            self._listener.rejected("family", format_address(*destination), detail)
+            return
+        self.bytes_out += len(data)
+        transport.sendto(data, (host, port))
+
+    def refresh(self, *, changed: bool) -> None:
+        """Update the encryption state. Call this periodically, with `changed` set if the secrets
+        changed.
+        """
+        if self._seal is not None:
+            self._seal.refresh(changed=changed)
+
+    def close(self) -> None:
+        if self._transport is not None:
+            self._transport.close()
+
+    # --- asyncio callbacks ---------------------------------------------------------------------
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.DatagramTransport", transport)
+        self._bound_host = transport.get_extra_info("sockname")[0]
+
+    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
+        sender_address = plain_host(addr[0]), addr[1]
+        source = format_address(*sender_address)
+        listener = self._listener
+        try:
+            plaintext = data if self._seal is None else self._seal.open(data, sender_address)
+            if plaintext is None:
+                return
+            if len(plaintext) > PACKET_BYTES_MAX:
+                listener.rejected(
+                    "oversized", source, f"the datagram is too large ({len(data)} bytes)"
+                )
+                return
+            packet = decode(plaintext)
+        except SealError as error:
+            # A node receives its own datagrams if it has taken over a dead member's address.
+            reason = "unknown" if error.code == "reflected" else "secret"
+            listener.rejected(reason, source, CodedDetail(str(error), error.code))
+            return
+        except MalformedMessageError as error:
+            if self._seal is None and data[:1] == DATAGRAM_MARK:
+                listener.rejected("secret", source, NO_SECRET_HERE)
+            else:
+                listener.rejected("malformed", source, str(error))
+            return
+        faults = self._faults
+        if faults.active:
+            if faults.is_cut(packet.sender, source, "in"):
+                listener.rejected("cut", packet.sender or source, INCOMING_CUT)
+                return
+            if faults.should_drop(packet.sender, source):
+                listener.rejected(
+                    "loss", packet.sender or source, "incoming packet dropped by injected loss"
+                )
+                return
+        listener.datagram_from(packet.sender, source)
+        listener.arrived([Received(packet, source, len(data))])
+
+    def error_received(self, exc: Exception) -> None:
+        """Ignore a delivery error, because the protocol detects lost datagrams itself."""

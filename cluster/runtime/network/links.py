@@ -1,0 +1,480 @@
+"""The transport between nodes: UDP datagrams, and one bidirectional TCP connection per peer.
+
+A datagram carries one probe or gossip packet. Oversized and malformed datagrams are dropped.
+
+A connection is dialled on the first send and carries frames, with one write per event loop
+iteration. If both peers dial at once, both prefer the connection from the lower address, which
+preserves the message order. The other connection is closed once it is idle.
+
+The way in which a connection fails is evidence for the failure detector: "refused" (nothing listens
+on the port), "timeout" or "closed". A connection that closes unexpectedly is redialled immediately,
+because a refused connection is the fastest reliable sign that a process was killed.
+
+Packet loss doesn't close a connection. TCP retransmits with a backoff of up to two minutes, which
+would keep a cluster split for that long after the network heals. A node therefore responds to
+incoming traffic within `KEEPALIVE_INTERVAL_S`, with a `Hello` if it has nothing else to send. A
+connection that gets no response for `RESPONSE_TIMEOUT_US` is closed and redialled. TCP keepalive
+does the same for an idle connection.
+
+On an encrypted connection, the handshake ends with a `Hello` in each direction, which authenticates
+the names of both nodes. A packet is then sent only if it is meant for the node at the other end.
+
+A node also dials every probed peer that sends datagrams but has no connection, so that
+`Reachability` detects a blocked TCP port before a client's request fails.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+from typing import TYPE_CHECKING, Final, Literal, Protocol
+from weakref import WeakSet
+
+from msgspec.structs import replace
+
+from cluster.config import CLIENT_FRAME_BYTES_MAX, SECOND
+from cluster.facts import DropReason
+from cluster.inputs import Received
+from cluster.membership.members import NOBODY, Address, NodeId
+from cluster.messages import (
+    ClientCall,
+    Hello,
+    Packet,
+    PushPull,
+)
+from cluster.runtime import clock
+from cluster.runtime.network.addresses import parse_address
+from cluster.runtime.network.dialler import Dialler
+from cluster.runtime.network.faults import RETRANSMIT_US, TransportFaults
+from cluster.runtime.network.misdirected import misdirected_response
+from cluster.runtime.network.monitor import LinkMonitor
+from cluster.runtime.network.peer_link import PeerLink
+from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.receivers import (
+    INCOMING_CUT,
+    OUTGOING_CUT,
+    PacketReceiver,
+)
+from cluster.runtime.network.sent_bytes import SentBytes
+from cluster.runtime.network.stream import FramedStream, FrameReader
+from cluster.runtime.node_log import LOG
+from cluster.wire import (
+    MalformedMessageError,
+    decode,
+    encode_frame,
+)
+
+if TYPE_CHECKING:
+    from cluster.encryption import Keyring  # Importing it adds 30 ms to startup.
+DIAL_AGAIN_US: Final = 100_000
+"""Delay before redialling after a failure, so that each send doesn't cause its own attempt."""
+MISSED_US: Final = SECOND
+"""Response delay after which an outgoing connection is closed if the peer opens a new one."""
+CHECK_AGAIN_US: Final = 500_000
+"""Pause after a failed dial before the next dial that only checks whether TCP passes."""
+IDENTIFY_TIMEOUT_S: Final = 10.0
+"""Seconds within which an incoming connection must identify itself as a node or a client."""
+STREAMS_MAX: Final = 1_024
+PEERS_MAX: Final = 4_096
+PROVEN_US: Final = SECOND
+"""Minimum lifetime of a connection that is redialled on closing even though it received nothing."""
+
+LossReason = Literal["closed", "refused", "timeout"]
+_DIAL_ERRORS: Final[dict[int | None, str]] = {
+    **dict.fromkeys((errno.EMFILE, errno.ENFILE), "too-many-files"),
+    **dict.fromkeys((errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EACCES, errno.EPERM), "refused"),
+    errno.ECONNRESET: "closed",
+}
+"""The `PathProblem.error` for each errno that `LossReason` does not distinguish from a timeout."""
+
+
+class LinkEvents(PacketReceiver, Protocol):
+    """The receiver of connection events. The driver implements it."""
+
+    def link_lost(self, address: Address, reason: LossReason) -> None:
+        """Handle the loss of the last connection to a peer, or a failed connection attempt."""
+        ...
+
+    def client(self, stream: FramedStream) -> FrameReader | None:
+        """Return a frame reader for a new client connection, or None if the client limit is
+        reached.
+        """
+        ...
+
+
+def _required_recipient(to: NodeId, packet: Packet) -> NodeId:
+    """Return the only node that may receive a packet, or `NOBODY` if any member may.
+
+    A push/pull request is meant for whichever member has the address now. Nodes that have exchanged
+    their addresses find each other in this way.
+    """
+    return NOBODY if type(packet.body) is PushPull and not packet.body.answer else to
+
+
+class PeerLinks:
+    """The manager of all TCP connections of one node."""
+
+    def __init__(
+        self,
+        ours: Address,
+        hello: Packet,
+        board: LinkEvents,
+        faults: TransportFaults,
+        ring: Keyring | None = None,
+        reachability: Reachability | None = None,
+    ) -> None:
+        self._reachability = reachability or Reachability()
+        self._keyring = ring
+        self._own_address = ours
+        self._cluster = hello.cluster
+        self._hello = hello
+        self._identity = ""
+        """The cluster identity in the packet that this node sent last."""
+        self._events = board
+        self._faults = faults
+        self._peers: dict[Address, PeerLink] = {}
+        self._peer_by_stream: dict[FramedStream, PeerLink | None] = {}
+        """The peer of each open connection, except clients'. None means that it is not identified
+        yet.
+        """
+        self._clients: WeakSet[FramedStream] = WeakSet()
+        self._dials: set[asyncio.Task[None]] = set()
+        self._closing = False
+        self._dialler = Dialler(self._new_outgoing_stream, self._greeting, faults)
+        self._monitor = LinkMonitor(
+            self._peer_by_stream, self._greeting, faults, self._reachability
+        )
+        self.sent_bytes = SentBytes()
+        self.http_address = ""
+        """The address to suggest to HTTP clients. Empty if it is unknown."""
+
+    # --- sending -------------------------------------------------------------------------------
+
+    def send(self, to: NodeId, address: Address, packet: Packet) -> None:
+        """Send a packet to `address` over TCP, connecting first if necessary."""
+        peer = self._peers.get(address) or self._new_peer(address)
+        if peer is None:
+            return
+        if to:
+            peer.name = to
+        self._identity = packet.identity
+        faults = self._faults
+        stream = peer.stream
+        if stream is not None:
+            if stream.peer_name and stream.peer_name != to and _required_recipient(to, packet):
+                detail = f"outgoing packet for {to} dropped: {stream.peer_name} has this address"
+                self._events.rejected("unknown", address, detail)
+                return
+            if not faults.active:
+                stream.write(packet)
+                return
+        framed = encode_frame(packet)
+        self.sent_bytes.add(packet, len(framed))
+        if stream is None:
+            if peer.enqueue(framed, _required_recipient(to, packet)) and not peer.dialling:
+                self._dial(peer)
+        elif faults.is_cut(peer.name, address, "out"):
+            self._events.rejected("cut", peer.name or address, OUTGOING_CUT)
+        elif delay_us := self._injected_delay_us(peer, stream):
+            stream.write_late(framed, delay_us)
+        else:
+            stream.write(framed)
+
+    def _injected_delay_us(self, peer: PeerLink, stream: FramedStream) -> int:
+        """Return how long injected network faults delay the next frame, in microseconds.
+
+        Simulated packet loss applies only to the first waiting frame, because later frames wait for
+        its retransmission and then leave together. Otherwise, a busy connection would stall where a
+        real one doesn't.
+        """
+        faults = self._faults
+        delay = faults.delay_for_packet_us(peer.name, peer.address, stream=False)
+        if stream.held_until > clock.now() + delay:
+            return delay
+        return faults.delay_for_packet_us(peer.name, peer.address, stream=True)
+
+    def faults_changed(self) -> None:
+        """Shorten the pending delays of connections whose injected faults were healed.
+
+        Real TCP recovers at its next retransmission. If queued frames kept their delays, they would
+        block the connection for seconds after the heal.
+        """
+        for stream, peer in self._peer_by_stream.items():
+            if peer is not None and not self._faults.slows(peer.name, peer.address):
+                stream.shorten_delays(RETRANSMIT_US)
+
+    def streams(self) -> list[FramedStream]:
+        return list(self._peer_by_stream)
+
+    @property
+    def stream_count(self) -> int:
+        return len(self._peer_by_stream)
+
+    def accept(self) -> FramedStream:
+        """Create the protocol object for an incoming connection."""
+        response = misdirected_response(self.http_address if self._keyring is None else "")
+        return FramedStream(self, self._on_accepted, self._keyring, self.sent_bytes, response)
+
+    def close_revoked(self) -> None:
+        """Abort the connections that use a revoked secret. Peers and clients then reconnect."""
+        for stream in (*self.streams(), *self._clients):
+            if stream.revoked:
+                stream.abort()
+
+    async def close(self) -> None:
+        """Flush and close all connections, without reporting them as lost."""
+        self._closing = True
+        self._monitor.stop()
+        for dial in self._dials:
+            dial.cancel()
+        if self._dials:
+            await asyncio.gather(*self._dials, return_exceptions=True)
+        for stream in (*self._peer_by_stream, *self._clients):
+            stream.close()
+
+    # --- dialling ------------------------------------------------------------------------------
+
+    def _new_peer(self, address: Address) -> PeerLink | None:
+        if parse_address(address) is None:
+            self._events.rejected("unknown", address, "invalid peer address")
+            return None
+        if len(self._peers) >= PEERS_MAX:
+            for idle in [a for a, p in self._peers.items() if p.stream is None and not p.dialling]:
+                del self._peers[idle]
+        if len(self._peers) >= PEERS_MAX:
+            self._events.rejected("overload", address, "too many peers")
+            return None
+        peer = self._peers[address] = PeerLink(address, self._own_address)
+        return peer
+
+    def _new_outgoing_stream(self) -> FramedStream:
+        return FramedStream(self, None, self._keyring, self.sent_bytes)
+
+    def _dial(self, peer: PeerLink, *, check_only: bool = False) -> None:
+        if self._closing:
+            return
+        peer.dialling = True
+        task = asyncio.get_running_loop().create_task(self._run_dial(peer, check_only=check_only))
+        self._dials.add(task)
+        task.add_done_callback(self._dials.discard)
+
+    async def _run_dial(self, peer: PeerLink, *, check_only: bool) -> None:
+        """Wait for the backoff delay, connect to the peer, and handle the result."""
+        wait_us = peer.not_before - clock.now()
+        if wait_us > 0:
+            await asyncio.sleep(wait_us / 1e6)
+        try:
+            stream, received = await self._dialler.connect(peer)
+        except OSError as error:
+            reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
+            self._on_dial_failed(
+                peer, reason, _DIAL_ERRORS.get(error.errno, ""), check_only=check_only
+            )
+        except Exception:
+            # A dial changes no state of the node, so the node can continue.
+            LOG.exception("could not connect to %s because of an internal error:", peer.address)
+            self._on_dial_failed(peer, "closed", check_only=check_only)
+        else:
+            self._on_dial_succeeded(peer, stream, received)
+
+    def on_peer_datagram(self, name: NodeId, address: Address) -> None:
+        """Handle a datagram from a peer, which shows that the path to the peer works."""
+        if (probed_at := self._reachability.datagram_received(name)) is not None:
+            self._check_tcp(name, probed_at)
+        self._dialler.restart_if_stuck(name, address)
+
+    def _check_tcp(self, name: NodeId, address: Address) -> None:
+        """Test whether TCP works to a peer that is reachable over UDP, by opening a connection. Do
+        nothing if a connection exists or was attempted recently.
+        """
+        peer = self._peers.get(address) or self._new_peer(address)
+        if peer is None or peer.stream is not None or peer.dialling or address == self._own_address:
+            return
+        if clock.now() >= peer.not_before + CHECK_AGAIN_US:
+            peer.name = name
+            self._dial(peer, check_only=True)
+
+    def _on_dial_succeeded(
+        self, peer: PeerLink, stream: FramedStream, received: list[memoryview]
+    ) -> None:
+        peer.dialling = False
+        if stream.closed:
+            self._on_dial_failed(peer, "closed")
+            return
+        self._monitor.watch(stream, peer)
+        peer.add(stream, dialled=True)
+        cut = self._faults.is_cut(peer.name, peer.address, "out")
+        for framed in peer.take_queue(stream.peer_name):
+            if not cut:
+                stream.write(framed)
+        peer.close_spare_when_idle()
+        if received:
+            self.frames(stream, received)
+
+    def _on_dial_failed(
+        self, peer: PeerLink, reason: LossReason, error: str = "", *, check_only: bool = False
+    ) -> None:
+        peer.dialling = False
+        peer.not_before = clock.now() + DIAL_AGAIN_US
+        if peer.stream is not None:
+            # The peer has connected in the meantime, so send the queued frames on that connection.
+            for framed in peer.take_queue(peer.stream.peer_name):
+                peer.stream.write(framed)
+            return
+        dropped = peer.take_queue()
+        self._record_failure(peer, error or reason)
+        if reason == "refused":
+            peer.answers = False  # The peer may restart with an older release.
+        if dropped or not check_only:
+            self._events.link_lost(peer.address, reason)
+
+    def _record_failure(self, peer: PeerLink, error: str) -> None:
+        peer.heard = False
+        self._reachability.tcp_failed(peer.name, error, clock.now())
+
+    # --- incoming frames (`FrameReader`) -------------------------------------------------------
+
+    def frames(self, stream: FramedStream, frames: list[memoryview]) -> None:
+        peer, faults = self._peer_by_stream.get(stream), self._faults
+        arrived: list[Received] = []
+        for index, data in enumerate(frames):
+            try:
+                packet = decode(data)
+            except MalformedMessageError as error:
+                self._events.rejected("malformed", stream.source, str(error))
+                continue
+            if peer is None:
+                self._identify_connection(stream, packet, frames[index:])
+                return
+            stream.heard = True
+            if packet.sender:
+                peer.name = packet.sender
+            if faults.active and faults.is_cut(packet.sender, peer.address, "in"):
+                self._events.rejected("cut", packet.sender or peer.address, INCOMING_CUT)
+            elif type(packet.body) is Hello:
+                peer = self._on_hello(stream, peer, packet.body)
+            else:
+                arrived.append(Received(packet, peer.address, len(data)))
+        if peer is not None:
+            peer.heard = True
+        if arrived:
+            stream.owes_answer = True
+            self._events.arrived(arrived)
+
+    def nonsense(self, stream: FramedStream, reason: DropReason, detail: str) -> None:
+        self._events.rejected(reason, stream.source, detail)
+
+    def ended(self, stream: FramedStream) -> None:
+        """Handle a closed connection. If it was the peer's last one, report the loss and redial."""
+        peer = self._peer_by_stream.pop(stream, None)
+        if peer is None or not peer.remove(stream) or self._closing:
+            return
+        if self._faults.active and self._faults.is_severed(peer.name, peer.address):
+            return  # An injected cut also hides the closing of a connection.
+        reason: LossReason = "timeout" if stream.silent else "closed"
+        if not stream.heard and not stream.stalled:
+            self._record_failure(peer, reason)
+        self._events.link_lost(peer.address, reason)
+        if not peer.dialling and (stream.heard or clock.now() - stream.opened > PROVEN_US):
+            self._dial(peer)
+
+    # --- identifying incoming connections ------------------------------------------------------
+
+    def _on_accepted(self, stream: FramedStream) -> None:
+        if len(self._peer_by_stream) >= STREAMS_MAX or self._closing:
+            stream.abort()
+            return
+        self._peer_by_stream[stream] = None
+        asyncio.get_running_loop().call_later(IDENTIFY_TIMEOUT_S, self._expire, stream)
+
+    def _expire(self, stream: FramedStream) -> None:
+        if self._peer_by_stream.get(stream, stream) is None:
+            stream.abort()
+
+    def _identify_connection(
+        self, stream: FramedStream, packet: Packet, frames: list[memoryview]
+    ) -> None:
+        """Determine whether an incoming connection is from a node or a client. The decision is
+        based on `packet`, which is the decoded first element of `frames`.
+        """
+        if stream not in self._peer_by_stream:
+            # A dial reached a program that sends first, which no node does.
+            stream.reject("unknown", "sent a packet before this node's greeting")
+            return
+        if packet.cluster not in ("", self._cluster):
+            theirs = f"{packet.sender or 'a client'} belongs to cluster {packet.cluster[:64]}"
+            stream.reject("foreign", f"{theirs}, but this node belongs to {self._cluster}")
+            return
+        match packet.body:
+            case Hello() as hello:
+                self._accept_peer(stream, packet.sender, hello)
+                if len(frames) > 1 and not stream.closed:
+                    self.frames(stream, frames[1:])
+            case ClientCall():
+                del self._peer_by_stream[stream]
+                reader = self._events.client(stream)
+                if reader is None:
+                    stream.abort()
+                    return
+                stream.reader = reader
+                self._clients.add(stream)
+                stream.restrict(CLIENT_FRAME_BYTES_MAX)
+                reader.frames(stream, frames)
+            case _:
+                stream.reject("unknown", "did not identify itself as a node or a client")
+
+    def _accept_peer(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
+        address = hello.address
+        peer = None if address == self._own_address else self._peers.get(address)
+        if peer is None and address != self._own_address:
+            peer = self._new_peer(address)
+        if peer is None:
+            stream.abort()
+            return
+        peer.name = name
+        if stream.encrypted:
+            stream.peer_name = name
+        peer.answers = hello.answers
+        stream.compound = hello.compound
+        self._monitor.watch(stream, peer)
+        if hello.answers:
+            stream.write_answer(self._greeting())
+        replaced = peer.add(stream, dialled=False)
+        if replaced is not None:
+            self._peer_by_stream.pop(replaced, None)
+            replaced.abort()
+        if peer.dialled is not None:
+            peer.dialled.abort_if_unanswered(MISSED_US)  # The peer has abandoned this connection.
+        peer.close_spare_when_idle()
+
+    def _on_hello(self, stream: FramedStream, peer: PeerLink, hello: Hello) -> PeerLink:
+        """Handle a peer's `Hello`, and return the link for the address that the peer advertises.
+
+        That address can differ from the dialled one, for example behind a load balancer or NAT. The
+        connection then moves to the link for the advertised address.
+        """
+        if hello.address not in (peer.address, self._own_address):
+            advertised_link = self._peers.get(hello.address) or self._new_peer(hello.address)
+            if advertised_link is not None:
+                dialled = peer.dialled is stream
+                peer.remove(stream)
+                self._peer_by_stream[stream] = advertised_link
+                replaced = advertised_link.add(stream, dialled=dialled)
+                if replaced is not None:
+                    self._peer_by_stream.pop(replaced, None)
+                    replaced.close()
+                advertised_link.name, peer = peer.name, advertised_link
+        peer.answers = hello.answers
+        stream.compound = hello.compound
+        return peer
+
+    def readdress(self, ours: Address) -> None:
+        """Change this node's advertised address, and announce it to the connected peers."""
+        self._own_address = ours
+        self._hello = replace(self._hello, body=Hello(ours, answers=True, compound=True))
+        for stream, peer in self._peer_by_stream.items():
+            if peer is not None and peer.answers:
+                stream.write_answer(self._greeting())
+
+    def _greeting(self) -> bytes:
+        return encode_frame(replace(self._hello, identity=self._identity))

@@ -1,0 +1,121 @@
+"""The connections to one peer."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final
+
+from cluster.membership.members import NOBODY, Address, NodeId
+from cluster.runtime.network.stream import FramedStream
+
+if TYPE_CHECKING:
+    pass  # Importing it adds 30 ms to startup.
+
+
+QUEUE_BYTES_MAX: Final = 24 * 1_048_576
+"""Maximum bytes queued for a peer while connecting. Further frames are dropped."""
+
+
+class PeerLink:
+    """The connection state for one peer. It holds up to two TCP connections, one in each direction.
+    It also queues frames until a connection is established.
+    """
+
+    __slots__ = (
+        "_dials_first",
+        "_queued_bytes",
+        "accepted",
+        "address",
+        "answers",
+        "dialled",
+        "dialling",
+        "heard",
+        "name",
+        "not_before",
+        "queue",
+        "stream",
+    )
+
+    def __init__(self, address: Address, ours: Address) -> None:
+        self.address = address
+        self.name = NodeId("")
+        """The peer's node name, or "" until it is known."""
+        self.dialled: FramedStream | None = None
+        self.accepted: FramedStream | None = None
+        self.stream: FramedStream | None = None
+        """The preferred connection for sending."""
+        self.answers = False
+        """Whether the peer acknowledges all incoming traffic (`Hello.answers`)."""
+        self.dialling = False
+        self.heard = False
+        """Whether a frame has arrived since the last periodic check."""
+        self.not_before = 0
+        """Earliest time for the next connection attempt after a failure."""
+        self.queue: list[tuple[bytes, NodeId]] = []
+        """Frames that wait for a connection, each with the only node that may receive it."""
+        self._queued_bytes = 0
+        self._dials_first = ours < address
+
+    def add(self, stream: FramedStream, *, dialled: bool) -> FramedStream | None:
+        """Add a connection, and return the previous connection in the same direction, if any."""
+        if dialled:
+            old, self.dialled = self.dialled, stream
+        else:
+            old, self.accepted = self.accepted, stream
+        self._choose()
+        return old
+
+    def remove(self, stream: FramedStream) -> bool:
+        """Remove a connection, and return whether it was the last connection to this peer."""
+        if self.dialled is stream:
+            self.dialled = None
+        elif self.accepted is stream:
+            self.accepted = None
+        else:
+            return False
+        self._choose()
+        return self.stream is None
+
+    def spare(self) -> FramedStream | None:
+        """Return the outgoing connection to this peer if it is no longer needed, or None otherwise.
+        It isn't needed if there is also an incoming connection, and both nodes prefer that one.
+        """
+        return self.dialled if self.accepted is not None and not self._dials_first else None
+
+    def close_spare_when_idle(self) -> None:
+        if (spare := self.spare()) is not None:
+            asyncio.get_running_loop().call_later(IDLE_S, self._close_spare, spare)
+
+    def _close_spare(self, stream: FramedStream) -> None:
+        if stream.closed or self.spare() is not stream:
+            return
+        if stream.used:
+            stream.used = False
+            self.close_spare_when_idle()
+        else:
+            stream.close()
+
+    def enqueue(self, framed: bytes, recipient: NodeId = NOBODY) -> bool:
+        """Queue a frame until a connection is established. Return False if the queue is full."""
+        if self._queued_bytes + len(framed) > QUEUE_BYTES_MAX:
+            return False
+        self.queue.append((framed, recipient))
+        self._queued_bytes += len(framed)
+        return True
+
+    def take_queue(self, name: NodeId = NOBODY) -> list[bytes]:
+        """Empty the queue, and return its frames. If `name` is given, omit the frames that are
+        meant for another node.
+        """
+        queue, self.queue = self.queue, []
+        self._queued_bytes = 0
+        return [framed for framed, to in queue if not name or to in (name, NOBODY)]
+
+    def _choose(self) -> None:
+        first, second = self.dialled, self.accepted
+        if not self._dials_first:
+            first, second = second, first
+        self.stream = first or second
+
+
+IDLE_S: Final = 5.0

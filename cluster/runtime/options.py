@@ -1,0 +1,214 @@
+"""The command-line options of a node."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Final, get_args
+
+from msgspec import Struct
+
+from cluster.config import ArchitectureConfig, ArchitectureName
+from cluster.errors import ClassifiedError
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser, Namespace
+
+
+PARTITIONS_MAX: Final = 4_096
+REPLICAS_MAX: Final = 9
+QUEUE_HELP: Final = "Maximum number of queued requests at the master in the primary architecture; 0 means no limit (default: %(default)s)"
+
+
+class NodeOptions(Struct, frozen=True):
+    """Command-line options of a node. `add_arguments` describes each field."""
+
+    name: str
+    data: str
+    gossip: str = "127.0.0.1:0"
+    window: str = "127.0.0.1:0"
+    """Listen address of the HTTP API (`--http`)."""
+    join: tuple[str, ...] = ()
+    advertise: str = ""
+    advertise_window: str = ""
+    profile: str = "demo"
+    cluster: str = "masterless"
+    partitions: int = 64
+    replicas: int = 3
+    allow_faults: bool = False
+    stdin_guard: bool = False
+    public: bool = False
+    secret_file: str = ""
+    token_file: str = ""
+    tls_cert: str = ""
+    tls_key: str = ""
+    seed: int | None = None
+    architecture: str = "masterless"
+    founders: tuple[str, ...] = ()
+    queue: int = ArchitectureConfig().queue_max
+    log: str = ""
+    keep_places: bool = False
+    """Whether SIGTERM stops the node without leaving the cluster (`--no-leave`)."""
+    rooms: str = ""
+    restored: bool = False
+
+
+class WrongCallError(ClassifiedError[str]):
+    """Raised when the node's command-line options are invalid.
+
+    If an option names an unusable secret file or rooms file, this error takes its `kind` from the
+    underlying `SecretError` or `RoomFileError`.
+    """
+
+
+def add_arguments(parser: ArgumentParser) -> None:
+    """Add the options of a node to the parser of a command that starts one."""
+    add = parser.add_argument
+    add("--name", required=True, help="Name of the node; must be unique in the cluster")
+    add("--data", required=True, metavar="DIR", help="Data directory of the node")
+    add(
+        "--gossip",
+        default="127.0.0.1:0",
+        metavar="HOST:PORT",
+        help="Listen address for UDP and TCP traffic between nodes, such as 127.0.0.1:7400 (default: a free port on 127.0.0.1)",
+    )
+    add(
+        "--http",
+        "--window",
+        dest="window",
+        default="127.0.0.1:0",
+        metavar="HOST:PORT",
+        help="Listen address of the HTTP API, such as 127.0.0.1:7500 (default: a free port on 127.0.0.1)",
+    )
+    add(
+        "--advertise",
+        default="",
+        metavar="HOST:PORT",
+        help="Gossip address to advertise to other nodes, for example behind NAT (default: the --gossip address)",
+    )
+    add(
+        "--advertise-http",
+        "--advertise-window",
+        dest="advertise_window",
+        default="",
+        metavar="HOST:PORT",
+        help="HTTP address to advertise to clients (default: derived from --http and --advertise)",
+    )
+    add(
+        "--join",
+        nargs="+",
+        action="extend",
+        default=[],
+        metavar="HOST:PORT",
+        help="Gossip addresses of existing nodes of the cluster to join",
+    )
+    add(
+        "--profile",
+        choices=("demo", "lan", "lesson"),
+        default="demo",
+        help="Timing profile: demo detects failures quickly, lan has longer timeouts for real networks, and lesson keeps dead nodes on the ring for the tutorial (default: demo)",
+    )
+    add(
+        "--cluster",
+        default="masterless",
+        metavar="NAME",
+        help="Cluster name; must match on all nodes (default: masterless)",
+    )
+    add(
+        "--partitions",
+        type=int,
+        default=64,
+        metavar="N",
+        help=f"Number of partitions, a power of two up to {PARTITIONS_MAX}; must match on all nodes and cannot be changed later (default: 64)",
+    )
+    add(
+        "--replicas",
+        type=int,
+        default=3,
+        metavar="N",
+        help=f"Number of replicas of each key, from 1 to {REPLICAS_MAX} (default: 3)",
+    )
+    architectures = get_args(ArchitectureName)
+    add(
+        "--architecture",
+        choices=architectures,
+        default="masterless",
+        metavar="NAME",
+        help=f"Cluster architecture: {', '.join(architectures)} (default: masterless)",
+    )
+    add(
+        "--founders",
+        metavar="NAME,NAME",
+        default="",
+        help="Comma-separated names of the initial members, which can vote or become master; required unless the architecture is masterless",
+    )
+    add(
+        "--restored",
+        action="store_true",
+        help="Declare that --data was restored from a backup, so that the node catches up before it votes (majority architecture only)",
+    )
+    add("--queue", type=int, default=ArchitectureConfig().queue_max, metavar="N", help=QUEUE_HELP)
+    add(
+        "--allow-faults",
+        action="store_true",
+        help="Allow clients to inject network faults with POST /fault",
+    )
+    add(
+        "--exit-on-eof",
+        "--stdin-guard",
+        dest="stdin_guard",
+        action="store_true",
+        help="Exit when standard input is closed",
+    )
+    add(
+        "--no-leave",
+        "--keep-places",
+        dest="keep_places",
+        action="store_true",
+        help="On SIGTERM, exit without leaving the cluster, so that the node keeps its partitions across a restart",
+    )
+    add(
+        "--public",
+        action="store_true",
+        help="Allow listening on non-loopback addresses without authentication (insecure)",
+    )
+    add(
+        "--secret-file",
+        metavar="FILE",
+        default=os.environ.get("MASTERLESS_SECRET_FILE", ""),
+        help="File with the shared secret that encrypts and authenticates traffic between nodes (default: $MASTERLESS_SECRET_FILE)",
+    )
+    add(
+        "--token-file",
+        metavar="FILE",
+        default=os.environ.get("MASTERLESS_TOKEN_FILE", ""),
+        help="File with access tokens for the HTTP API, each with the scope read, write or admin (default: $MASTERLESS_TOKEN_FILE)",
+    )
+    add(
+        "--tls-cert",
+        metavar="FILE",
+        default="",
+        help="Serve HTTPS with the PEM certificate chain in FILE",
+    )
+    add(
+        "--tls-key", metavar="FILE", default="", help="PEM file with the private key for --tls-cert"
+    )
+    add(
+        "--seed",
+        type=int,
+        default=None,
+        help="Random seed, for reproducible runs (default: random)",
+    )
+    add("--log", metavar="FILE", default="", help="Also write events to FILE, one per line")
+    add(
+        "--rooms",
+        metavar="FILE",
+        default="",
+        help="Python file that defines custom types of rooms (named, stateful actors)",
+    )
+
+
+def options_from_args(args: Namespace) -> NodeOptions:
+    values = {k: v for k, v in vars(args).items() if k in NodeOptions.__struct_fields__}
+    values["join"] = tuple(args.join)
+    values["founders"] = tuple(filter(None, args.founders.split(",")))
+    return NodeOptions(**values)

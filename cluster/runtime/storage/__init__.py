@@ -1,0 +1,1 @@
+"""A node's data directory and its LMDB store."""

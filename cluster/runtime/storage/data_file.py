@@ -1,0 +1,93 @@
+"""Opening of the LMDB file, and the errors that prevent it."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+from typing import Any, Final
+
+import lmdb
+from lmdb.verify import VerifyError, verify
+
+from cluster.runtime.storage.datadir import (
+    StoreError,
+    classify_os_error,
+)
+
+
+def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
+    """Extend a truncated LMDB file if only unused pages are missing. Raise `lmdb.CorruptedError` if
+    pages with data are missing.
+
+    LMDB doesn't write free pages at the end of its file, so a short file can be intact. But LMDB
+    aborts the process when it follows a reference to a page that is missing or filled with zeros.
+    If the last page is missing or zeroed, this function therefore verifies the file in Python
+    first, which reads the whole file.
+    """
+    file, page_bytes = path / "data.mdb", env.stat()["psize"]
+    last_page_at = env.info()["last_pgno"] * page_bytes
+    with file.open("rb") as opened:
+        last_page = os.pread(opened.fileno(), page_bytes, last_page_at)
+    if len(last_page) == page_bytes and any(last_page):
+        return
+    try:
+        problems = verify(str(path))
+    except VerifyError as error:
+        problems = [str(error)]
+    if problems:
+        env.close()
+        raise lmdb.CorruptedError(problems[0])
+    if len(last_page) < page_bytes:
+        os.truncate(file, last_page_at + page_bytes)
+
+
+def _corruption_message(path: Path) -> str:
+    return (
+        f"{path / 'data.mdb'} is damaged. Move the file away and restart the node. The "
+        "other nodes will restore its data."
+    )
+
+
+def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
+    """Convert an LMDB exception to a `StoreError`. LMDB provides the errno only in the message
+    text.
+    """
+    text = str(error)
+    if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
+        return StoreError(_corruption_message(path), kind="store-damaged")
+    for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
+        if os.strerror(number) in text:
+            return classify_os_error(path, OSError(number, text))
+    message = f"Cannot open the store in {path}: {text}. Choose another --data directory."
+    return StoreError(message, kind="directory-unusable")
+
+
+def open_environment(path: Path) -> tuple[lmdb.Environment, Any, Any, Any]:
+    """Open the data file, and return it with its tables of records, hints and metadata."""
+    try:
+        on_disk = path / "data.mdb"
+        used = on_disk.stat().st_size if on_disk.exists() else 0
+        env = lmdb.Environment(
+            str(path),
+            map_size=max(MAP_BYTES, used * 2),
+            max_dbs=3,
+            max_spare_txns=4,
+            readahead=False,
+        )
+        extend_truncated_file(path, env)
+        return env, env.open_db(b"records"), env.open_db(b"hints"), env.open_db(b"meta")
+    except OSError as error:
+        raise classify_os_error(path, error) from None
+    except lmdb.Error as error:
+        raise classify_lmdb_error(path, error) from None
+
+
+def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
+    """Return the message for an error that prevents opening the store."""
+    return str(classify_lmdb_error(path, error))
+
+
+MAP_BYTES: Final = 1 << 30
+"""Initial size of the memory map, which uses address space but no disk space. It doubles when full.
+"""

@@ -1,0 +1,130 @@
+"""Detection of a full disk, a missing data file and other causes of failed commits."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+from cluster.runtime import clock
+from cluster.runtime.storage.datadir import (
+    can_file_grow,
+)
+
+DISK_FULL: Final = "the disk is full"  # verbatim
+"""The start of `Store.last_error` on a full disk. The `status` command of earlier releases matches it."""
+FULL_BYTES: Final = 1 << 20
+"""Threshold of free space in bytes, below which a failed commit is attributed to a full disk."""
+WRITE_ERROR_EXPIRY_US: Final = 180_000_000
+"""Time after a rejected write until a smaller successful write may clear the error. Anti-entropy
+retries the rejected write sooner than this.
+"""
+
+FILE_CHECK_INTERVAL_US: Final = 1_000_000
+"""Interval between checks that the data file still exists, even if there are no writes."""
+PROBE_US: Final = 10_000_000
+"""Interval between probes that test whether the disk would now accept a rejected write."""
+
+
+class DiskHealth:
+    """The current error of a data directory. `wake` schedules a function on the event loop."""
+
+    def __init__(self, path: Path, wake: Callable[[Callable[[], None]], object]) -> None:
+        self._path = path
+        self._wake = wake
+        self._file = str(path / "data.mdb")
+        self._opened = os.stat(self._file)
+        self._missing_file_error, self._file_checked_at = "", 0
+        """Error message if the data file is missing, and the time of the latest check."""
+        self._disk_full_error = ""
+        self._write_error, self._refused_bytes, self._refused_at = "", 0, 0
+        """Reason, largest size and latest time of the writes that were rejected although the disk
+        has free space, for example because of a quota.
+        """
+        self._probed_at = 0
+
+    def commit_succeeded(self, written: int) -> None:
+        if self._write_error and (
+            written >= self._refused_bytes or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
+        ):
+            self._write_error, self._refused_bytes = "", 0
+
+    def commit_failed(self, written: int, reason: str) -> None:
+        if reason not in (self._disk_full_error, self._missing_file_error):
+            self._write_error, self._refused_at = reason, clock.now()
+            self._refused_bytes = max(self._refused_bytes, written, 1)
+
+    def describe(self, error: Exception) -> str:
+        """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
+        if self._missing_file_error or self._has_space():
+            return str(error)
+        self._disk_full_error = (
+            f"{DISK_FULL}: free some space on the data volume of {self._path.name}"
+        )
+        return self._disk_full_error
+
+    def _has_space(self) -> bool:
+        try:
+            disk = os.statvfs(self._path)
+        except FileNotFoundError:
+            return True  # A missing directory is reported separately.
+        return disk.f_bavail * disk.f_frsize >= FULL_BYTES
+
+    def check_data_file(self) -> str:
+        """Check that the open data file still exists at its path. Return an error message if it
+        doesn't, or "" otherwise.
+
+        A deleted or unmounted file still accepts writes, but they are lost when the process exits.
+        """
+        self._file_checked_at = clock.now()
+        try:
+            exists = os.path.samestat(self._opened, os.stat(self._file))
+        except (FileNotFoundError, NotADirectoryError):
+            exists = False
+        except OSError:
+            exists = True  # The state is unknown. The next write reports any disk error.
+        self._missing_file_error = "" if exists else (
+            f"the data directory is gone: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
+        )  # fmt: skip
+        return self._missing_file_error
+
+    @property
+    def last_error(self) -> str:
+        """The current storage error, or "" if there is none.
+
+        An error is reported while the data file is missing, while the disk is full, and after a
+        rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
+        """
+        if clock.now() - self._file_checked_at > FILE_CHECK_INTERVAL_US:
+            self.check_data_file()
+        if self._missing_file_error:
+            return self._missing_file_error
+        if self._disk_full_error and self._has_space():
+            self._disk_full_error = ""
+        quiet_since = max(self._refused_at, self._probed_at)
+        if self._write_error and clock.now() - quiet_since > PROBE_US:
+            self._probed_at = clock.now()
+            threading.Thread(target=self._probe, name="probe", daemon=True).start()
+        return self._disk_full_error or self._write_error
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the most recent storage error was caused by a full disk."""
+        return bool(self._disk_full_error) and not self._missing_file_error
+
+    def _probe(self) -> None:
+        """Test whether the disk now accepts a write as large as the one that failed.
+
+        This method runs in its own thread. The test is needed to clear the error, because the
+        failed write might never be retried.
+        """
+        refused_at = self._refused_at
+
+        def clear_error() -> None:
+            if self._refused_at == refused_at:
+                self._write_error, self._refused_bytes = "", 0
+
+        if can_file_grow(self._path / "data.mdb", self._refused_bytes):
+            self._wake(clear_error)
