@@ -13,6 +13,7 @@ import asyncio
 import os
 import shutil
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from itertools import count
 from pathlib import Path
 from time import monotonic_ns
 from typing import Final
@@ -31,7 +32,13 @@ from cluster.config import (
 )
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, SnapshotTaken
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
-from cluster.lab.directory import fresh_directory, write_http_addresses
+from cluster.lab.directory import (
+    fresh_directory,
+    stored_cluster_name,
+    stored_members,
+    write_http_addresses,
+    write_members,
+)
 from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.lab.links import LabLinks
@@ -50,6 +57,7 @@ from cluster.lab.processes import (
     new_fork_server,
     start_node,
 )
+from cluster.lab.progress import Progress
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.membership.members import Address, MemberState, NodeId
 from cluster.runtime.storage.datadir import describe_lock_conflict
@@ -58,6 +66,7 @@ from cluster.undecodable import UNDECODABLE
 
 CLUSTER_FILE: Final = "architecture.json"
 
+_lab_numbers: Final = count(1)
 _decoder = msgspec.json.Decoder(ArchitectureConfig)
 
 
@@ -180,6 +189,8 @@ LEAVES_WITHIN_S = 10.0
 """Seconds to wait for a node to leave, in addition to the time for draining its partitions."""
 SERVES_WITHIN_NS = 10_000_000_000
 HINTS_WITHIN_NS = 20_000_000_000
+PROGRESS_SAMPLES: Final = 20
+"""Number of times that a wait checks for progress within its timeout."""
 FREE_WITHIN_NS = 1_000_000_000
 """Time to wait for data directories to be unlocked. The nodes of a killed lab exit shortly after
 it.
@@ -210,7 +221,8 @@ class LabOptions(Struct, frozen=True):
     """Directory for the nodes' data. If empty, the lab uses a temporary directory and removes it.
     """
     cluster: str = ""
-    """Name of the cluster. If empty, the lab generates a unique name, so that two labs never merge.
+    """Name of the cluster. If empty, the lab uses the name that is stored in `data`. Otherwise, it
+    generates a unique name, so that two labs never merge.
     """
     allow_faults: bool = True
     seed: int | None = None
@@ -221,6 +233,8 @@ class LabOptions(Struct, frozen=True):
     """Path of a log file that all nodes share."""
     rooms: str = ""
     """Path of a Python file that defines additional room types."""
+    reopen: bool = False
+    """Whether to start all members of the cluster in `data`, even if they exceed `nodes`."""
 
 
 class Lab:
@@ -239,7 +253,11 @@ class Lab:
             )
         self.options = options
         self.root = Path(options.data).absolute() if options.data else fresh_directory()
-        self.cluster = options.cluster or f"lab-{os.getpid()}"
+        self.cluster = (
+            options.cluster
+            or stored_cluster_name(self.root)
+            or f"lab-{os.getpid()}-{next(_lab_numbers)}"
+        )
         self.nodes = LabNodes(self.root)
         self.architecture = ArchitectureConfig()
         """The cluster's architecture. `start` sets the final value."""
@@ -266,8 +284,11 @@ class Lab:
             self._cleanup.register(self._fork_server.pid)
         if not self.options.data:
             self._cleanup.directory(self.root)
-        nodes = [self.nodes.new() for _ in range(self.options.nodes)]
         try:
+            nodes = [self.nodes.new() for _ in range(self.options.nodes)]
+            if self.options.reopen:
+                stored = stored_members(self.root)
+                nodes += [self.nodes.new(n) for n in stored if n > self.options.nodes]
             await _wait_for_unlocked_directories(nodes)
             self._check_not_stopped()
             _make_directory(self.root)
@@ -276,6 +297,7 @@ class Lab:
                 architecture_of_directory(self.root, requested) if self.options.data else requested
             )
             await self._run_all(self._start_node(node, ()) for node in nodes)
+            self._save_members()
             first, *others = nodes
             await self._run_all(join(node.window, first.gossip) for node in others)
             if not self.options.data:
@@ -292,17 +314,14 @@ class Lab:
         If `others_away` is true, the ring may include members from an earlier run that were not
         started.
         """
-        deadline = monotonic_ns() + SERVES_WITHIN_NS
         names = frozenset(self.nodes.names())
-        while monotonic_ns() < deadline:
-            checks = (
-                is_serving(w, names, self.architecture, others_away=others_away)
-                for w in self.http_addresses_by_node().values()
-            )
-            if all(await asyncio.gather(*checks)):
-                return True
-            await asyncio.sleep(POLL_INTERVAL_S)
-        return False
+        return await self._wait_for_all(
+            lambda: (
+                is_serving(window, names, self.architecture, others_away=others_away)
+                for window in self.http_addresses_by_node().values()
+            ),
+            SERVES_WITHIN_NS,
+        )
 
     async def master(self) -> NodeId | None:
         """Return the name of the current master, or None if there is none. If several nodes report
@@ -318,13 +337,29 @@ class Lab:
 
     async def wait_for_hint_delivery(self) -> bool:
         """Wait until the running nodes have delivered all their hints. Return False on timeout."""
-        deadline = monotonic_ns() + HINTS_WITHIN_NS
-        while monotonic_ns() < deadline:
-            http_addresses = [node.window for node in self.nodes.running()]
-            if all(await asyncio.gather(*map(has_no_hints, http_addresses))):
-                return True
+        return await self._wait_for_all(
+            lambda: (has_no_hints(node.window) for node in self.nodes.running()), HINTS_WITHIN_NS
+        )
+
+    async def _wait_for_all(
+        self, checks: Callable[[], Iterable[Awaitable[bool]]], timeout_ns: int
+    ) -> bool:
+        """Repeat the checks until all of them pass. Return False if no data has moved between the
+        nodes for `timeout_ns`.
+        """
+        progress = Progress()
+        advanced_at = sampled_at = monotonic_ns()
+        while not all(await asyncio.gather(*checks())):
+            if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
+                requests = (_snapshot(node.window) for node in self.nodes.running())
+                snapshots = await asyncio.gather(*requests)
+                sampled_at = monotonic_ns()
+                if progress.advanced(filter(None, snapshots)):
+                    advanced_at = sampled_at
+                elif sampled_at - advanced_at >= timeout_ns:
+                    return False
             await asyncio.sleep(POLL_INTERVAL_S)
-        return False
+        return True
 
     async def stop(self) -> None:
         """Kill all nodes and remove the temporary directory. This method is idempotent."""
@@ -413,6 +448,7 @@ class Lab:
             # Remove the entry even on cancellation, or it would be displayed as a node.
             self.nodes.drop(node)
             raise
+        self._save_members()
         await self.links.sync_faults()
         self._push_undo(f"remove {node.name}", node.name, self._leave, running=True)
         return f"{node.name} was started and is joining the cluster."
@@ -476,6 +512,7 @@ class Lab:
             node.gossip = node.window = ANY_PORT
             await self._run_all([self._start_node(node, seeds)])
         node.left = False
+        self._save_members()
         self._facts.emit(FaultHealed("kill", name))
         wiped, node.wiped = node.wiped, False
         if wiped:
@@ -523,7 +560,12 @@ class Lab:
                 f"{name} did not leave within {within_s:.0f} s. Kill it instead.",
                 kind="leave-timeout",
             ) from None
+        self._save_members()
         return f"{name} left the cluster."
+
+    def _save_members(self) -> None:
+        if self.options.data:
+            write_members(self.root, self.nodes.names())
 
     # --- starting and monitoring processes -------------------------------------------------------
 
@@ -531,6 +573,7 @@ class Lab:
         self._check_not_stopped()
         assert self._cleanup is not None
         _make_directory(node.data)
+        founders = len(self.architecture.founders) if self.options.reopen else 0
         start = NodeStart(
             name=node.name,
             data=str(node.data),
@@ -542,7 +585,7 @@ class Lab:
             allow_faults=self.options.allow_faults,
             seed=self.options.seed,
             architecture=self.architecture,
-            replicas=replicas_for(self.options.nodes),
+            replicas=replicas_for(founders or self.options.nodes),
             log=self.options.log,
             rooms=self.options.rooms,
         )

@@ -18,6 +18,7 @@ import sys
 import threading
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
+from pathlib import Path
 from random import Random
 from typing import Final, Literal
 
@@ -28,6 +29,7 @@ from cluster.config import ArchitectureName, ProfileName
 from cluster.facts import Fact, ProcessObserved, RoomCounted
 from cluster.faults import FaultOrder
 from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.directory import stored_cluster_name
 from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFacts, OnFact
 from cluster.lab.options import DemoOptions
@@ -334,7 +336,8 @@ class UpCommand:
                 nodes=options.nodes,
                 profile=options.profile,
                 data=options.data,
-                cluster=options.cluster or ("masterless" if options.data else ""),
+                cluster=options.cluster
+                or (options.data and (stored_cluster_name(Path(options.data)) or "masterless")),
                 allow_faults=options.allow_faults,
                 seed=options.seed,
                 architecture=options.architecture,

@@ -1,17 +1,24 @@
-"""A lab's temporary directory, and the file in it that lets other commands find the cluster."""
+"""A lab's directory, and the files in it that let other commands find or reopen the cluster."""
 
 from __future__ import annotations
 
 import os
+import re
 import tempfile
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from time import monotonic_ns
 from typing import Final
 
+from cluster.input_limits import METADATA_FILE_BYTES_MAX, parse_json, read_file
+
 PREFIX: Final = "masterless-"
 ADDRESSES_FILE: Final = "windows"
 """Name of the file that lists the HTTP addresses of the lab's initial nodes, one per line."""
+MEMBERS_FILE: Final = "members"
+"""Name of the file that lists the nodes that haven't left the cluster, one per line."""
+_IDENTITY_FILES: Final = "n*/node.json"
 
 
 def fresh_directory() -> Path:
@@ -34,3 +41,30 @@ def running_http_addresses() -> list[str]:
         except (OSError, ValueError):
             continue  # The file belongs to another user or was just removed.
     return addresses
+
+
+def stored_cluster_name(root: Path) -> str:
+    """Return the name of the cluster whose data is in `root`, or "" if there is none."""
+    for file in sorted(root.glob(_IDENTITY_FILES)):
+        with suppress(OSError, ValueError, KeyError, TypeError):  # The node reports a damaged file.
+            return str(parse_json(read_file(file, METADATA_FILE_BYTES_MAX))["cluster"])
+    return ""
+
+
+def write_members(root: Path, names: Iterable[str]) -> None:
+    """Replace the list of members atomically. A full disk leaves the previous list."""
+    draft = root / f"{MEMBERS_FILE}.new"
+    with suppress(OSError):
+        draft.write_text("".join(f"{name}\n" for name in names), encoding="ascii")
+        draft.replace(root / MEMBERS_FILE)
+
+
+def stored_members(root: Path) -> list[int]:
+    """Return the numbers of the members in `root`, in order. Without a readable list of members, every
+    node that has a data directory counts.
+    """
+    try:
+        names = read_file(root / MEMBERS_FILE, METADATA_FILE_BYTES_MAX).decode().split()
+    except (OSError, ValueError):
+        names = [file.parent.name for file in root.glob(_IDENTITY_FILES)]
+    return sorted({int(name[1:]) for name in names if re.fullmatch(r"n[0-9]{1,9}", name)})

@@ -12,9 +12,9 @@ import atexit
 import os
 from collections.abc import Awaitable, Callable
 from concurrent.futures import CancelledError
-from itertools import count
 from threading import RLock, Thread
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, Self, TypeVar, get_args
+from weakref import WeakValueDictionary
 
 from cluster.client.arguments import check_choice, check_path, check_type
 from cluster.client.errors import ClusterError
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from cluster.client.async_client import AsyncClient
 
 T = TypeVar("T")
-_cluster_numbers: Final = count(1)
 
 
 def _node_id(node: str) -> NodeId:
@@ -42,6 +41,8 @@ class LocalCluster:
 
     The constructor returns when every node serves requests. Use the cluster in a `with` statement, or
     call `close`. Methods raise `ClusterError` if an action is impossible, such as killing a node twice.
+
+    A forked child can create clients, but only the process that started the cluster can control it.
     """
 
     def __init__(
@@ -56,7 +57,9 @@ class LocalCluster:
         """Start the nodes.
 
         `rooms` is a Python file that defines `JsonRoom` classes. `data` is a directory that outlives
-        the cluster (default: a temporary directory). `log` is a file to which all nodes log.
+        the cluster (default: a temporary directory). If it holds an earlier cluster, all members of
+        that cluster restart with their data, even if they exceed `nodes`. `log` is a file to which all
+        nodes log.
         """
         check_type("nodes", nodes, int, "an integer")
         check_choice("architecture", architecture, get_args(ArchitectureName))
@@ -66,7 +69,7 @@ class LocalCluster:
         options = LabOptions(
             nodes=nodes,
             architecture=architecture,
-            cluster=f"local-{os.getpid()}-{next(_cluster_numbers)}",
+            reopen=True,
             rooms=os.path.abspath(rooms) if rooms else "",
             data=os.path.abspath(data) if data else "",
             log=os.path.abspath(log) if log else "",
@@ -75,7 +78,8 @@ class LocalCluster:
             self._lab = Lab(options, LabFacts(lambda _fact: None))
         except LabError as error:
             raise ClusterError(str(error), error.kind) from None
-        self._clients: list[Client] = []
+        self._pid = os.getpid()
+        self._clients: WeakValueDictionary[int, Client] = WeakValueDictionary()
         self._actions: set[asyncio.Task[Any]] = set()
         self._closed = False
         self._close_lock = RLock()
@@ -102,14 +106,18 @@ class LocalCluster:
 
     def close(self) -> None:
         """Kill all nodes and remove their temporary data. Clients that were created with `client`
-        are closed too. Calling this method again has no effect.
+        are closed too. Calling this method again has no effect, and neither has a call in a forked
+        child.
         """
+        if self._pid != os.getpid():
+            return
         with self._close_lock:
             if not self._closed:
                 self._closed = True
                 self._loop.call_soon_threadsafe(self._closing.set)
-        for client in self._clients:
-            client.close()
+        for reference in self._clients.valuerefs():  # A copy, because threads might add clients.
+            if (client := reference()) is not None:
+                client.close()
         self._thread.join()
         atexit.unregister(self.close)
 
@@ -138,7 +146,7 @@ class LocalCluster:
         """Return a client that connects to the given nodes (default: all nodes)."""
         addresses = [self.address(node) for node in nodes or self.nodes]
         client = Client(addresses, timeout=timeout, retry_for=retry_for)
-        self._clients.append(client)
+        self._clients[id(client)] = client
         return client
 
     def async_client(
@@ -194,13 +202,17 @@ class LocalCluster:
         self._call(lambda: self._lab.leave(_node_id(node)))
 
     def wait_until_ready(self) -> None:
-        """Wait until the nodes agree on the ring, and have transferred all partitions and hints."""
+        """Wait until the nodes agree on the ring, and have transferred all partitions and hints.
+
+        The wait continues as long as data moves between the nodes. It raises `ClusterError` after 10
+        seconds without progress, or after 20 seconds if only hints remain.
+        """
         if not (
             self._call(self._lab.wait_until_serving)
             and self._call(self._lab.wait_for_hint_delivery)
         ):
             raise ClusterError(
-                "the cluster did not become ready in time. "
+                "the cluster is not ready, and no data is moving between its nodes. "
                 "Check that no node is killed, paused or partitioned.",
                 "not-ready",
             )
@@ -219,6 +231,10 @@ class LocalCluster:
             finally:
                 self._actions.discard(task)
 
+        if self._pid != os.getpid():  # The lab's thread doesn't exist in a forked child.
+            raise ClusterError(
+                f"only process {self._pid}, which started the cluster, can control it", "forked"
+            )
         with self._close_lock:  # An action that is scheduled after `close` would never finish.
             if self._closed:
                 raise ClusterError("the cluster is closed", "lab-stopped")

@@ -24,6 +24,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.api.http_client import HttpApiError
+from cluster.client.forking import hide_from_children
 from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
@@ -68,6 +69,8 @@ class CleanupProcess:
             )
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
+        assert self._process.stdin is not None
+        hide_from_children(self._process.stdin)
 
     @property
     def pid(self) -> int:
@@ -379,13 +382,15 @@ class LabNodes:
         self._by_name: dict[NodeId, LabNode] = {}
         self._last_number = 0
 
-    def new(self) -> LabNode:
-        """Create the entry for a new node with an unused name."""
+    def new(self, number: int | None = None) -> LabNode:
+        """Create the entry for a new node. `number` must exceed the numbers of all earlier nodes
+        (default: the next number).
+        """
         if len(self.present()) >= NODES_MAX:
             raise LabError(
                 f"A local cluster cannot have more than {NODES_MAX} nodes.", kind="too-many-nodes"
             )
-        self._last_number += 1
+        self._last_number = number or self._last_number + 1
         name = NodeId(f"n{self._last_number}")
         node = self._by_name[name] = LabNode(name, self.root / name)
         return node

@@ -1,0 +1,38 @@
+"""Detects whether partition transfers and hinted handoff are advancing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from cluster.facts import SnapshotTaken
+from cluster.membership.members import NodeId
+
+
+class Progress:
+    """Compares each node's snapshot with its previous one. Client requests alone are never progress,
+    so a workload doesn't prolong the wait for a node that is down.
+    """
+
+    def __init__(self) -> None:
+        self._previous: dict[NodeId, SnapshotTaken] = {}
+
+    def advanced(self, snapshots: Iterable[SnapshotTaken]) -> bool:
+        """Store the snapshots, and return whether any node has moved data since its previous one."""
+        advanced = False
+        for now in snapshots:
+            before = self._previous.get(now.name, now)
+            self._previous[now.name] = now
+            advanced |= _has_fetched(before, now) or _has_delivered(before, now)
+        return advanced
+
+
+def _has_fetched(before: SnapshotTaken, now: SnapshotTaken) -> bool:
+    keys = {row.partition: row.keys for row in before.transfers}
+    return len(now.filling) < len(before.filling) or any(
+        row.keys > keys.get(row.partition, 0) for row in now.transfers
+    )
+
+
+def _has_delivered(before: SnapshotTaken, now: SnapshotTaken) -> bool:
+    remaining = {hints.target: hints.count for hints in now.hints}
+    return any(remaining.get(hints.target, 0) < hints.count for hints in before.hints)
