@@ -138,7 +138,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(node_x, y, fit(place.node, 6), bg=bg)
         frame.text(state_x, y, text, role, bg=bg)
         frame.right(inner.right - 9, y, f"{place.token.number}", bg=bg)
-        if running:
+        if running and place.since and place.state != "failed":
             frame.right(inner.right, y, _uptime(scene.now - place.since), "muted", bg=bg)
 
 
@@ -169,7 +169,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
                 duplicate=room.name in _duplicates(scene),
             ),
             (f" to {place.to}" if place.state == "moving" else "", "accent"),
-            (f" {duration(now - place.since)}", "muted"),
+            (f" {duration(now - place.since)}" if place.since else "", "muted"),
             (f"  token {place.token.number}", ""),
             (" (outdated)" if place.outrun else "", "warn"),
             (f"  {size(place.bytes)}" if place.bytes else "", "muted"),
@@ -177,7 +177,8 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
         for place in room.places
     ]
     if not lines:
-        lines.append([(f"No node has run this room for {duration(now - room.since)}.", "bad")])
+        period = f"has run this room for {duration(now - room.since)}"
+        lines.append([(f"No node {period if room.since else 'runs this room'}.", "bad")])
     if (home := home_of(view, room.name, now)) is not None:
         at_home = any(place.node == home.node for place in room.places)
         lines.append([
