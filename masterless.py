@@ -42,13 +42,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Never
 
-    from cluster.analysis.incident_stages import Incident
-    from cluster.client.async_client import AsyncClient
+    from cluster.analysis.incident_stages import Incident, IncidentStage, Milestone
+    from cluster.client.async_client import AsyncClient, AsyncSubscription
     from cluster.client.errors import ClusterError, ConflictError, OutcomeUnknownError, RequestError
-    from cluster.client.results import ReadResult, WriteResult
-    from cluster.client.sync_client import Client
+    from cluster.client.protocol import HttpReply
+    from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
+    from cluster.client.sync_client import Client, Subscription
     from cluster.config import Config
-    from cluster.facts import Fact
+    from cluster.encryption import Keyring
+    from cluster.facts import Fact, FactId
     from cluster.findings import Finding
     from cluster.lab.local_cluster import LocalCluster
     from cluster.rooms.json_room import JsonRoom, RoomContext, UnknownMessageError
@@ -59,29 +61,39 @@ if TYPE_CHECKING:
     from tui.api.status import Status
     from tui.cli.parser import Parser
     from tui.draw.themes import AppearanceOptions
-    from tui.view.model import ClusterView
+    from tui.view.model import ClusterView, NodeView
 
     __version__ = VERSION
 
 __all__ = [
     "AsyncClient",
+    "AsyncSubscription",
     "Client",
     "ClusterError",
     "ClusterView",
     "Config",
     "ConflictError",
     "Fact",
+    "FactId",
     "Finding",
+    "HttpReply",
     "Incident",
+    "IncidentStage",
     "JsonRoom",
+    "Keyring",
     "LocalCluster",
+    "Message",
+    "Milestone",
+    "NodeView",
     "OutcomeUnknownError",
     "ReadResult",
     "Recording",
     "RequestError",
     "RoomContext",
+    "RoomResult",
     "Simulation",
     "Status",
+    "Subscription",
     "UnknownMessageError",
     "WriteResult",
     "inspect",
@@ -108,6 +120,16 @@ _MODULE_OF = {
     "ClusterView": "tui.view.model",
     "Fact": "cluster.facts",
     "Incident": "cluster.analysis.incident_stages",
+    "AsyncSubscription": "cluster.client.async_client",
+    "Subscription": "cluster.client.sync_client",
+    "Message": "cluster.client.results",
+    "RoomResult": "cluster.client.results",
+    "HttpReply": "cluster.client.protocol",
+    "Keyring": "cluster.encryption",
+    "NodeView": "tui.view.model",
+    "IncidentStage": "cluster.analysis.incident_stages",
+    "Milestone": "cluster.analysis.incident_stages",
+    "FactId": "cluster.facts",
     "VERSION": "cluster.version",
 }
 

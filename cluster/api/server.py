@@ -37,6 +37,7 @@ from cluster.api.http import (
     ServedNode,
     Upgrade,
 )
+from cluster.client.heartbeat import HEARTBEAT_HEADER, HEARTBEAT_S
 
 HEAD_BYTES_MAX: Final = 32_768
 HEADERS_MAX: Final = 100
@@ -301,6 +302,8 @@ async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamRespon
         "Cache-Control": "no-store",
         **NO_SNIFF_HEADERS,
     }
+    if wants_heartbeat := HEARTBEAT_HEADER in request.headers:
+        headers[HEARTBEAT_HEADER] = "1"
     response = web.StreamResponse(headers=headers)
     await response.prepare(request)
     if request.method == "HEAD":
@@ -309,8 +312,18 @@ async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamRespon
     async def send(message: bytes | str) -> None:
         await response.write((message.encode() if isinstance(message, str) else message) + b"\n")
 
-    with suppress(ConnectionError):
-        await feed(send)
+    async def beat() -> None:
+        with suppress(ConnectionError):
+            while wants_heartbeat:
+                await asyncio.sleep(HEARTBEAT_S)
+                await send(b"")
+
+    beating = asyncio.create_task(beat())
+    try:
+        with suppress(ConnectionError):
+            await feed(send)
+    finally:
+        beating.cancel()
     return response
 
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from os import getpid
 from time import monotonic
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from cluster.client import operations
 from cluster.client.arguments import check_client_options, check_seconds
-from cluster.client.async_transport import AsyncLineStream, AsyncTransport
+from cluster.client.async_transport import CONNECTIONS_MAX, AsyncLineStream, AsyncTransport
 from cluster.client.failover import (
     FIRST_PAUSE_S,
     RETRY_FOR_S,
@@ -19,7 +20,8 @@ from cluster.client.failover import (
     Operation,
     parse_addresses,
 )
-from cluster.client.operations import Element, Keep, Key, TopicReader, ValueType
+from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
+from cluster.client.operations import SUCCESS, Element, Keep, Key, TopicReader, ValueType
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
 
@@ -27,13 +29,20 @@ if TYPE_CHECKING:
     from ssl import SSLContext
 
 T = TypeVar("T")
+_inherited: Final[list[object]] = []
+"""Connections of the parent process. Only the parent's event loop could close them, and aiohttp warns
+about an open connection when it is garbage-collected.
+"""
 
 
 class AsyncClient:
     """The asyncio counterpart of `Client`, with the same arguments, methods and errors.
 
     If you cancel a write, its outcome is unknown. A client belongs to the event loop of its first
-    request.
+    request, and a forked child can use it in a new event loop.
+
+    The client runs up to 100 calls at a time. Further calls wait for their turn, and `timeout` and
+    `retry_for` don't include that wait.
     """
 
     def __init__(
@@ -51,6 +60,8 @@ class AsyncClient:
         self._timeout_s = timeout
         self._transport: AsyncTransport | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._turns = asyncio.Semaphore(CONNECTIONS_MAX)
+        self._pid = getpid()
         self._closed = False
         self._nodes = Failover(self.addresses, retry_for, monotonic)
 
@@ -66,6 +77,7 @@ class AsyncClient:
     async def close(self) -> None:
         """Close the client's connections. Close its subscriptions first."""
         self._closed = True
+        self._drop_inherited_transport()
         if self._transport is not None:
             await self._transport.close()
 
@@ -184,7 +196,7 @@ class AsyncClient:
         body: bytes = b"",
         headers: dict[str, str] | None = None,
         *,
-        accept: Collection[int] = (200,),
+        accept: Collection[int] = SUCCESS,
     ) -> HttpReply:
         """Send any request of the HTTP API. See `Client.request`."""
         return await self._run(
@@ -192,16 +204,23 @@ class AsyncClient:
         )
 
     async def _run(self, operation: Operation[T]) -> T:
-        return await _drive(operation, self._send)
+        transport = self._get_transport()
+        # A call chooses its node after the wait, so that it avoids a node that has failed meanwhile.
+        async with self._turns:
+            return await _drive(operation, transport.send)
 
-    async def _send(self, address: str, request: Request) -> HttpReply:
-        return await self._get_transport().send(address, request)
+    def _drop_inherited_transport(self) -> None:
+        if self._pid != getpid():
+            _inherited.append((self._transport, self._loop))
+            self._pid, self._transport, self._loop = getpid(), None, None
+            self._turns = asyncio.Semaphore(CONNECTIONS_MAX)
 
     def _get_transport(self) -> AsyncTransport:
         """Create the transport on first use, because it needs a running event loop."""
         if self._closed:
             raise RuntimeError("the client is closed")
         loop = asyncio.get_running_loop()
+        self._drop_inherited_transport()
         if self._loop not in (None, loop):
             raise RuntimeError(
                 "the client belongs to another event loop. "
@@ -230,11 +249,12 @@ class AsyncSubscription:
         self._reader = reader
         self._timeout_s = timeout_s
         self._stream: AsyncLineStream | None = None
+        self._address = ""
+        self._pid = getpid()
         self._closed = False
 
     async def __aenter__(self) -> Self:
-        if self._stream is None:
-            await self._connect()
+        await self._get_stream()
         return self
 
     async def __aexit__(self, *_exception: object) -> None:
@@ -245,33 +265,52 @@ class AsyncSubscription:
 
     async def __anext__(self) -> Message:
         while not self._closed:
-            line = await (self._stream or await self._connect()).read_line(self._timeout_s)
-            if not line:
-                self._disconnect()
-                await asyncio.sleep(FIRST_PAUSE_S)
-            elif (message := self._reader.decode(line)) is not None:
+            if message := await self._read(await self._get_stream()):
                 return message
+            self._disconnect()
+            await asyncio.sleep(FIRST_PAUSE_S)
         raise StopAsyncIteration
+
+    async def _read(self, stream: AsyncLineStream) -> Message | None:
+        """Return the next message, or None if the stream is no longer usable."""
+        deadline = deadline_after(self._timeout_s)
+        # Another task might have closed the subscription while this one connected.
+        while not self._closed and (line := await stream.read_line(deadline)):
+            if line != HEARTBEAT_LINE and (message := self._reader.decode(line)):
+                return message
+        if not self._closed:
+            self._reader.avoid(self._address)
+        return None
 
     async def close(self) -> None:
         """End the subscription."""
         self._closed = True
         self._disconnect()
 
-    async def _connect(self) -> AsyncLineStream:
+    async def _get_stream(self) -> AsyncLineStream:
+        """Return the stream, and connect if this process has none."""
+
         async def open_stream(address: str, request: Request) -> HttpReply:
+            self._address, self._pid = address, getpid()
             reply, self._stream = await self._get_transport().open_stream(address, request)
             return reply
 
-        await _drive(self._reader.connect(), open_stream)
+        if self._pid != getpid():
+            self._disconnect()
+        if self._stream is None:
+            await _drive(self._reader.connect(), open_stream)
         assert self._stream is not None
         return self._stream
 
     def _disconnect(self) -> None:
         stream, self._stream = self._stream, None
-        if stream is not None:
+        if stream is None:
+            return
+        if self._pid == getpid():
             stream.close()
-            self._reader.disconnected()
+        else:
+            _inherited.append(stream)
+        self._reader.disconnected()
 
 
 async def _drive(

@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from ssl import SSLContext
 from typing import Final
 
 import aiohttp
 from yarl import URL
 
+from cluster.client.forking import hide_from_children
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
+from cluster.client.heartbeat import LAST_CHANCE_S, Silence
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.tls import client_context
-from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError
+from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError, closed_error
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
 LINE_BYTES_MAX: Final = 1_048_576
 """Maximum length of a line in a stream, in bytes. It exceeds the size of any topic message, even if
 JSON escapes every byte.
 """
+CONNECTIONS_MAX: Final = 100
+"""Maximum number of requests in progress. Subscriptions don't count."""
 CONNECT_SHARE: Final = 0.9
 """Fraction of the timeout that is allowed for connecting. The connect timeout expires first, which
 proves that nothing was sent.
@@ -28,15 +33,27 @@ proves that nothing was sent.
 class AsyncLineStream:
     """A streaming HTTP response that is read line by line."""
 
-    def __init__(self, response: aiohttp.ClientResponse) -> None:
+    def __init__(self, response: aiohttp.ClientResponse, silence: Silence) -> None:
         self._response = response
+        self._silence = silence
         self._buffer = bytearray()
 
-    async def read_line(self, timeout_s: float | None) -> bytes:
-        """Return the next line, or b"" if the connection has ended.
+    async def read_line(self, deadline: float) -> bytes:
+        """Return the next line, or b"" if the connection has ended or the node hangs.
 
-        Raises TimeoutError. The stream remains usable after a timeout or a cancellation.
+        Raises TimeoutError at `deadline`. The stream remains usable after a timeout or a cancellation.
         """
+        try:
+            return await self._read_line(self._silence.wait_s(deadline))
+        except TimeoutError:
+            if not self._silence.is_too_long:
+                raise
+        try:
+            return await self._read_line(LAST_CHANCE_S)
+        except TimeoutError:
+            return b""
+
+    async def _read_line(self, timeout_s: float | None) -> bytes:
         async with asyncio.timeout(timeout_s):
             while (end := self._buffer.find(b"\n") + 1) == 0:
                 try:
@@ -46,6 +63,7 @@ class AsyncLineStream:
                 if not data or len(self._buffer) > LINE_BYTES_MAX:
                     return b""
                 self._buffer += data
+                self._silence.reset()
         line = bytes(self._buffer[:end])
         del self._buffer[:end]
         return line
@@ -64,14 +82,21 @@ class AsyncTransport:
     ) -> None:
         self._timeout_s = timeout_s
         self._scheme = "https" if tls else "http"
-        self._tls = tls
+        self._tls = client_context() if tls is True else tls or True
         self._stream_session: aiohttp.ClientSession | None = None
         headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
         self.session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(ssl=client_context() if tls is True else tls or True),
+            connector=self._connector(CONNECTIONS_MAX),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
             headers=headers,
             auto_decompress=False,  # A value is returned as it was stored.
+        )
+
+    def _connector(self, limit: int) -> aiohttp.TCPConnector:
+        return aiohttp.TCPConnector(
+            ssl=self._tls,
+            limit=limit,
+            socket_factory=lambda info: hide_from_children(socket.socket(*info[:3])),
         )
 
     def url(self, address: str, path: str) -> URL:
@@ -87,6 +112,8 @@ class AsyncTransport:
             # The event loop needs two iterations to notice that a node closed an idle connection.
             await asyncio.sleep(0)
             await asyncio.sleep(0)
+        if self.session.closed:
+            raise closed_error(address)
         try:
             async with self.session.request(
                 request.method,
@@ -114,11 +141,13 @@ class AsyncTransport:
             async with asyncio.timeout(self._timeout_s):
                 response = await self._get_stream_session().get(
                     self.url(address, request.path),
+                    headers=request.headers,
                     timeout=aiohttp.ClientTimeout(),
                     allow_redirects=False,
                 )
                 if response.status == 200:
-                    return HttpReply(200, dict(response.headers), b""), AsyncLineStream(response)
+                    reply = HttpReply(200, dict(response.headers), b"")
+                    return reply, AsyncLineStream(response, Silence(reply, self._timeout_s))
                 async with response:
                     body = await _read_body(response)
                 return HttpReply(response.status, dict(response.headers), body), None
@@ -138,7 +167,7 @@ class AsyncTransport:
             raise RuntimeError("the client is closed")
         if self._stream_session is None:
             self._stream_session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(ssl=self._tls or True, limit=0),
+                connector=self._connector(0),
                 headers=self.session.headers,
                 auto_decompress=False,
             )

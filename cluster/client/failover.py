@@ -110,6 +110,11 @@ class Failover:
         self._clock = clock
         self._first = 0
 
+    def avoid(self, address: str) -> None:
+        """Try a node last, because it has failed outside a request."""
+        if self.addresses[self._first] == address:
+            self._first = (self._first + 1) % len(self.addresses)
+
     def send(
         self,
         request: Request,
@@ -186,6 +191,10 @@ def _error_for_attempt(
         except (ValueError, KeyError, TypeError, RecursionError):
             kind, uncertain = "protocol", not 400 <= status < 500
             message = f"{address} is not a masterless node (HTTP status {status})"
+            if status not in accept and result.header("Server") == "masterless":
+                kind = _KIND_OF_STATUS.get(status, "rejected")
+                detail = f"the status {status} is not one of the accepted statuses"
+                message = f"{address} responded, but {detail}"
         else:
             if code == GOSSIP_PORT:
                 return _gossip_port_error(address, detail, response)

@@ -11,6 +11,7 @@ from urllib.parse import quote, urlencode
 from cluster.client.arguments import check_header, check_type
 from cluster.client.errors import RequestError
 from cluster.client.failover import Effect, Failover, Operation
+from cluster.client.heartbeat import HEARTBEAT_HEADER
 from cluster.client.protocol import HttpReply, Request
 from cluster.client.results import (
     CONTEXT_HEADER,
@@ -28,6 +29,7 @@ Element = str | int
 ValueType = Literal["counter", "set", "map", "register", "lww"]
 Keep = Literal["memory", "heir", "checkpoint"]
 
+SUCCESS: Final = range(200, 300)
 SEEN_MAX: Final = 20_000
 """Maximum number of message identifiers that a subscription stores to drop duplicates after a
 failover.
@@ -165,12 +167,16 @@ class TopicReader:
 
     def __init__(self, nodes: Failover, topic: str, history: bool) -> None:
         self._nodes = nodes
-        self._request = Request("GET", _path("topics", topic, kept=1 if history else None))
+        path = _path("topics", topic, kept=1 if history else None)
+        self._request = Request("GET", path, b"", {HEARTBEAT_HEADER: "1"})
         self._seen: dict[tuple[str, int, int], None] = {}
         self._gap = False
 
     def connect(self) -> Operation[HttpReply]:
         return self._nodes.send(self._request, "read")
+
+    def avoid(self, address: str) -> None:
+        self._nodes.avoid(address)
 
     def disconnected(self) -> None:
         self._gap = True

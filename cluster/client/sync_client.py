@@ -16,7 +16,8 @@ from cluster.client.failover import (
     Operation,
     parse_addresses,
 )
-from cluster.client.operations import Element, Keep, Key, TopicReader, ValueType
+from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
+from cluster.client.operations import SUCCESS, Element, Keep, Key, TopicReader, ValueType
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.results import Message, ReadResult, RoomResult, WriteResult
 from cluster.client.transport import LineStream, Transport
@@ -28,7 +29,8 @@ T = TypeVar("T")
 
 
 class Client:
-    """A client that fails over between the nodes of a cluster. Several threads can share one client.
+    """A client that fails over between the nodes of a cluster. Several threads can share one client,
+    and a forked child can keep using it.
 
     A method raises `RequestError` if the request changed nothing, and `OutcomeUnknownError` if it
     might have been applied. The client never repeats a non-idempotent request whose outcome is unknown.
@@ -194,9 +196,10 @@ class Client:
         body: bytes = b"",
         headers: dict[str, str] | None = None,
         *,
-        accept: Collection[int] = (200,),
+        accept: Collection[int] = SUCCESS,
     ) -> HttpReply:
-        """Send any request of the HTTP API. A status that is not in `accept` is an error.
+        """Send any request of the HTTP API. A status that is not in `accept` (default: any 2xx
+        status) is an error.
 
         `path` must be percent-encoded. Only GET and HEAD are treated as idempotent.
         """
@@ -205,11 +208,12 @@ class Client:
         )
 
     def _run(self, operation: Operation[T]) -> T:
+        self._transport.check_open()
         return _drive(operation, self._transport.send, self._transport.sleep)
 
 
 class Subscription:
-    """An iterator over the messages of a topic. It reconnects to another node if its node stops."""
+    """An iterator over the messages of a topic. It moves to another node if its node stops or hangs."""
 
     def __init__(self, transport: Transport, reader: TopicReader, timeout_s: float | None) -> None:
         if timeout_s is not None:
@@ -218,6 +222,7 @@ class Subscription:
         self._reader = reader
         self._timeout_s = timeout_s
         self._stream: LineStream | None = None
+        self._address = ""
         self._closed = False
         self._connect()
 
@@ -232,15 +237,22 @@ class Subscription:
 
     def __next__(self) -> Message:
         while not self._closed:
-            stream = self._stream or self._connect()
-            # Another thread might have closed the subscription while this one connected.
-            line = b"" if self._closed else stream.read_line(self._timeout_s)
-            if not line:
-                self._disconnect()
-                self._transport.sleep(FIRST_PAUSE_S)
-            elif (message := self._reader.decode(line)) is not None:
+            if message := self._read(self._stream or self._connect()):
                 return message
+            self._disconnect()
+            self._transport.sleep(FIRST_PAUSE_S)
         raise StopIteration
+
+    def _read(self, stream: LineStream) -> Message | None:
+        """Return the next message, or None if the stream is no longer usable."""
+        deadline = deadline_after(self._timeout_s)
+        # Another thread might have closed the subscription while this one connected.
+        while not self._closed and (line := stream.read_line(deadline)):
+            if line != HEARTBEAT_LINE and (message := self._reader.decode(line)):
+                return message
+        if not self._closed:
+            self._reader.avoid(self._address)
+        return None
 
     def close(self) -> None:
         """End the subscription. This also stops an iteration that is waiting in another thread."""
@@ -252,6 +264,7 @@ class Subscription:
 
         def open_stream(address: str, request: Request) -> HttpReply:
             nonlocal stream
+            self._address = address
             reply, stream = self._transport.open_stream(address, request)
             return reply
 

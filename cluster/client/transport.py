@@ -12,11 +12,14 @@ import ssl
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from io import BufferedReader, RawIOBase
+from os import getpid
 from threading import RLock
 from time import monotonic, sleep
 from typing import Any, Final
 
+from cluster.client.forking import hide_from_children
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
+from cluster.client.heartbeat import LAST_CHANCE_S, Silence
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.tls import client_context
 
@@ -76,27 +79,43 @@ class LineStream:
     """A streaming HTTP response that is read line by line."""
 
     def __init__(
-        self, connection: HTTPConnection, sock: socket.socket, response: HTTPResponse
+        self,
+        connection: HTTPConnection,
+        sock: socket.socket,
+        response: HTTPResponse,
+        silence: Silence,
     ) -> None:
         self._connection = connection
         self._socket = sock
         self._response = response
+        self._silence = silence
         self._reading = RLock()
+        self._pid = getpid()
 
-    def read_line(self, timeout_s: float | None) -> bytes:
-        """Return the next line, or b"" if the connection has ended.
+    def read_line(self, deadline: float) -> bytes:
+        """Return the next line, or b"" if the connection has ended, the node hangs, or the stream
+        was inherited through a fork.
 
-        Raises TimeoutError if no line begins in time. The stream then remains usable, which it would
-        not be if the timeout occurred inside `http.client`.
+        Raises TimeoutError if no line begins before `deadline`. The stream then remains usable, which
+        it would not be if the timeout occurred inside `http.client`.
         """
+        if self._pid != getpid():
+            return b""
         with self._reading:
-            if not self._has_buffered_data() and not _is_readable(self._socket, timeout_s):
-                raise TimeoutError(f"no message arrived within {timeout_s} seconds")
+            if not self._wait_for_data(self._silence.wait_s(deadline)):
+                if not self._silence.is_too_long:
+                    raise TimeoutError("no message arrived in time")
+                if not self._wait_for_data(LAST_CHANCE_S):
+                    return b""
             try:
                 line = self._response.readline(ANSWER_BYTES_MAX)
             except (OSError, HTTPException):
                 return b""
+        self._silence.reset()
         return line if line.endswith(b"\n") else b""
+
+    def _wait_for_data(self, timeout_s: float | None) -> bool:
+        return self._has_buffered_data() or _is_readable(self._socket, timeout_s)
 
     def _has_buffered_data(self) -> bool:
         if self._response.isclosed() or (
@@ -113,6 +132,11 @@ class LineStream:
 
     def close(self) -> None:
         """Close the stream. This also unblocks a `read_line` call in another thread."""
+        if self._pid != getpid():
+            # A thread that doesn't exist in this process might hold the locks of the stream.
+            if (descriptor := self._socket.detach()) >= 0:
+                socket.close(descriptor)
+            return
         with suppress(OSError):
             # SSLSocket.shutdown would discard the TLS state that the reading thread still uses.
             socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
@@ -132,13 +156,16 @@ def _read_body(response: HTTPResponse) -> bytes:
 
 class Transport:
     """A synchronous HTTP transport that reuses its connections. Several threads can share one
-    transport.
+    transport, and a forked child opens connections of its own.
     """
 
     def __init__(
         self, timeout_s: float, *, token: str = "", tls: bool | ssl.SSLContext = False
     ) -> None:
-        self._idle: dict[str, list[HTTPConnection]] = {}
+        self._idle: dict[tuple[int, str], list[HTTPConnection]] = {}
+        """The idle connections by process and address. Some application servers fork without running
+        the hook of `forking`.
+        """
         self._busy: set[HTTPConnection] = set()
         self._closed = False
         self._timeout_s = timeout_s
@@ -166,14 +193,15 @@ class Transport:
 
     def send(self, address: str, request: Request) -> HttpReply:
         """Send a request and read the whole response. Raises TransportError."""
-        self.check_open()
+        if self._closed:
+            raise closed_error(address)
         connection = self._take_idle(address) or self._connect(address)
         connection.response_class = self._response_class
         self._busy.add(connection)
         reusable = False
         try:
             if self._closed:  # Another thread closed the transport while this one connected.
-                raise TransportError(address, "closed", ConnectionAbortedError(), sent=False)
+                raise closed_error(address)
             with self._exchange(connection, request) as response:
                 reply = HttpReply(
                     response.status, dict(response.getheaders()), _read_body(response)
@@ -183,7 +211,7 @@ class Transport:
             raise _classify(address, error, sent=True) from error
         finally:
             self._busy.discard(connection)
-            idle = self._idle.setdefault(address, [])
+            idle = self._idle.setdefault((getpid(), address), [])
             if reusable and not self._closed and len(idle) < IDLE_CONNECTIONS_MAX:
                 idle.append(connection)
             else:
@@ -200,8 +228,9 @@ class Transport:
             response = self._exchange(connection, request)
             headers = dict(response.getheaders())
             if response.status == 200:
-                stream = LineStream(connection, sock, response)
-                return HttpReply(200, headers, b""), stream
+                reply = HttpReply(200, headers, b"")
+                stream = LineStream(connection, sock, response, Silence(reply, self._timeout_s))
+                return reply, stream
             with response:
                 return HttpReply(response.status, headers, response.read(ANSWER_BYTES_MAX)), None
         except (OSError, HTTPException) as error:
@@ -242,6 +271,7 @@ class Transport:
             if is_plaintext_response(error) and is_gossip_port(address):
                 raise TransportError(address, "gossip-port", error, sent=False) from error
             raise _classify(address, error, sent=False) from error
+        hide_from_children(connection.sock)
         return connection
 
     def _take_idle(self, address: str) -> HTTPConnection | None:
@@ -252,12 +282,20 @@ class Transport:
         """
         while True:
             try:
-                connection = self._idle[address].pop()
+                connection = self._idle[getpid(), address].pop()
             except LookupError:
                 return None
             if not _is_readable(connection.sock, 0):
                 return connection
             connection.close()
+
+
+def closed_error(address: str) -> TransportError:
+    """Return the error for an attempt after the client was closed. Failover handles it like any other
+    failure, so it still reports an earlier attempt whose outcome is unknown.
+    """
+    cause = ConnectionAbortedError("the client is closed")
+    return TransportError(address, "closed", cause, sent=False)
 
 
 def _is_readable(sock: socket.socket, timeout_s: float | None) -> bool:

@@ -290,6 +290,28 @@ def test_a_type_checker_sees_the_types_of_an_installed_copy(
     assert errors == [(11, "bad-argument-type"), (12, "missing-attribute")]
 
 
+def test_programs_of_the_manual_pass_mypy_strict(installed: Path, tmp_path: Path) -> None:
+    for number, page in enumerate(sorted((ROOT / "docs").rglob("*.md"))):
+        if blocks := examples(page):
+            (tmp_path / f"page_{number}.py").write_text("\n".join(blocks))
+    assert len(list(tmp_path.iterdir())) >= 3
+    (tmp_path / "lookups.py").write_text(LOOKUPS.format(names=", ".join(public_names)))
+    mypy = (sys.executable, "-m", "mypy", "--strict", "--python-executable", installed / "python")
+    done(*mypy, ".", cwd=tmp_path, env=users_environment())
+
+
+LOOKUPS = """\
+from typing import assert_type
+
+from masterless import {names}
+
+def show(status: Status, cluster: LocalCluster) -> None:
+    for name in (*status.nodes, *cluster.nodes, "n1"):
+        assert_type(status.view.nodes[name], NodeView)
+        print(status.view.nodes[name].beliefs.get(name))
+"""
+
+
 @pytest.mark.timeout(1_500)
 def test_compiled_core_behaves_like_the_pure_python_core(tmp_path: Path) -> None:
     headers = Path(sysconfig.get_path("include"), "Python.h")

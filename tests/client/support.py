@@ -19,10 +19,9 @@ ROOT = Path(__file__).parents[2]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT)}
 
 
-def examples() -> list[str]:
-    """Return the code blocks of the API reference."""
-    page = (ROOT / "docs/applications/python.md").read_text("utf-8")
-    return re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+def examples(page: Path = ROOT / "docs/applications/python.md") -> list[str]:
+    """Return the Python code blocks of a page of the manual."""
+    return re.findall(r"```python\n(.*?)```", page.read_text("utf-8"), re.DOTALL)
 
 
 def run_python(*arguments: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:

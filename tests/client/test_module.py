@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ast
+import inspect
 from importlib import import_module
 from pathlib import Path
+from typing import get_args
 
 import pytest
 
@@ -57,3 +59,24 @@ def test_each_public_name_is_importable_typed_and_documented() -> None:
         assert f"`{name}`" in page
     assert not hasattr(masterless, "Clinet")
     assert masterless.__version__ == masterless.VERSION
+
+
+def classes_in(annotation: object) -> set[type]:
+    """Return the classes of masterless that an annotation mentions."""
+    if isinstance(annotation, type) and annotation.__module__.startswith(("cluster.", "tui.")):
+        return {annotation}
+    return {found for argument in get_args(annotation) for found in classes_in(argument)}
+
+
+def test_every_returned_type_is_public() -> None:
+    public = {name: getattr(masterless, name) for name in masterless.__all__}
+    returned: set[type] = set()
+    for owner in set(public.values()) - {masterless.Keyring}:  # Programs only construct a keyring.
+        for name, member in inspect.getmembers(owner):
+            function = member.fget if isinstance(member, property) else member
+            if inspect.isfunction(function) and (name[0] != "_" or name.endswith("next__")):
+                annotation = function.__annotations__.get("return", "None")
+                names = {**vars(inspect.getmodule(function)), **public}
+                returned |= classes_in(eval(annotation, names))
+    assert {masterless.Message, masterless.HttpReply, masterless.Status} <= returned
+    assert returned - set(public.values()) == set()

@@ -10,12 +10,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import masterless
-from cluster.client.results import Message, RoomResult
 from tests.docs import source
 from tests.docs.markdown import anchor, fenced, page, table
 
-RESULT_TYPES = (Message, RoomResult)
-"""Classes that public methods return, but that `masterless` doesn't export."""
 INTRODUCTION = """
 This page lists every name that `import masterless` provides. For examples, read
 [Use the Python API](../applications/python.md).
@@ -27,7 +24,7 @@ in any release. The names of version 0.1 still work, but a name that has moved i
 
 
 def render() -> str:
-    targets = [*(getattr(masterless, name) for name in masterless.__all__), *RESULT_TYPES]
+    targets = [getattr(masterless, name) for name in masterless.__all__]
     overview = [(f"[`{t.__name__}`](#{anchor(t.__name__)})", _summary(t)) for t in targets]
     sections = (block for target in targets for block in _section(target))
     return page(
@@ -56,9 +53,7 @@ def _section(target: Any) -> Iterator[str]:
     nodes = [source.definition(each) for each in reversed(bases)]
     methods = {method.name: method for each in nodes for method in source.methods(each)}
     yield _doc(node)
-    if target in RESULT_TYPES:
-        yield "Client methods return this class. You can't import it from `masterless`."
-    elif "__init__" in methods and _is_constructed_by_users(target):
+    if "__init__" in methods and _is_constructed_by_users(target):
         yield fenced(source.signature(methods["__init__"], name))
         yield _doc(methods["__init__"])
     yield from _attributes([each for node in nodes for each in source.attributes(node)])
@@ -70,8 +65,8 @@ def _section(target: Any) -> Iterator[str]:
 
 
 def _is_constructed_by_users(target: type) -> bool:
-    results = (masterless.ReadResult, masterless.WriteResult, masterless.Status)
-    return not issubclass(target, (Exception, masterless.RoomContext, *results))
+    returned = target.__name__.endswith(("Result", "Subscription", "Status"))
+    return not (returned or issubclass(target, (Exception, masterless.RoomContext)))
 
 
 def _attributes(attributes: list[source.Attribute]) -> Iterator[str]:

@@ -6,6 +6,7 @@ response, and the simulated node produces it by advancing virtual time, so no ev
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from threading import RLock
 from typing import Final, cast
@@ -27,8 +28,14 @@ ROUTES: Final = tuple(
 
 SIMULATION_LOCK: Final = RLock()
 """Lock that lets only one thread at a time run simulated nodes. All simulations use the same lock,
-because they share the table of room classes.
+because they share the table of room classes. A fork waits for the lock, so that the child never inherits
+a half-finished step.
 """
+os.register_at_fork(
+    before=SIMULATION_LOCK.acquire,
+    after_in_parent=SIMULATION_LOCK.release,
+    after_in_child=SIMULATION_LOCK.release,
+)
 
 RunUntil = Callable[[Callable[[], bool], float], bool]
 """Function that advances virtual time until a condition is true or a timeout in seconds expires."""
@@ -51,10 +58,13 @@ class SimulatedTransport(Transport):
         self._run_until(lambda: False, seconds)
 
     def send(self, address: str, request: Request) -> HttpReply:
-        self.check_open()
         with SIMULATION_LOCK:
             response = self._respond(address, request)
-        headers = {"Content-Type": response.content_type, **response.headers}
+        headers = {
+            "Server": "masterless",
+            "Content-Type": response.content_type,
+            **response.headers,
+        }
         return HttpReply(response.status, headers, response.body)
 
     def _respond(self, address: str, request: Request) -> HttpResponse:
