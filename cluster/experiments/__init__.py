@@ -1,31 +1,30 @@
 """Experiments: the comparison of architectures, and the talk's do/don't pairs.
 
 Each pair is a `Pair` constant whose name is the pair's name in upper case ("own-link" is
-`OWN_LINK`). Most are in the `pairs_*.py` module for their topic. To add a pair, define it there and
-list it in `PAIR_MODULES`.
+`OWN_LINK`). To add a pair, define it in the `pairs` package and list it in `PAIR_MODULES`.
 """
 
 PAIR_MODULES = {
-    "missed-heartbeat": "pairs_detection",
-    "own-link": "pairs_detection",
-    "death-alike": "pairs_detection",
+    "missed-heartbeat": "detection.missed_heartbeat",
+    "own-link": "detection.own_link",
+    "death-alike": "detection.death_alike",
     "two-masters": "two_masters",
-    "one-queue": "pairs_overload",
-    "three-queues": "pairs_overload",
-    "per-subscriber": "pairs_broadcast",
-    "modulo": "pairs_placement",
-    "one-token": "pairs_placement",
-    "write-one": "pairs_replication",
-    "one-down": "pairs_replication",
-    "hints-alone": "pairs_replication",
-    "wall-clock": "pairs_replication",
-    "random-twin": "pairs_rooms",
-    "kill-deploy": "pairs_rooms",
-    "full-mesh": "pairs_broadcast",
+    "one-queue": "overload",
+    "three-queues": "overload",
+    "per-subscriber": "broadcast",
+    "modulo": "placement",
+    "one-token": "placement",
+    "write-one": "replication.write_one",
+    "one-down": "replication.one_down",
+    "hints-alone": "replication.hints_alone",
+    "wall-clock": "replication.wall_clock",
+    "random-twin": "rooms",
+    "kill-deploy": "rooms",
+    "full-mesh": "broadcast",
     "three-ways": "three_ways",
-    "asking-all": "pairs_detection",
+    "asking-all": "detection.asking_all",
 }
-"""Module that defines each pair, in display order. This table lets `--help` list the pairs without
-importing them.
+"""Module in `pairs` that defines each pair, in display order. This table lets `--help` list the
+pairs without importing them.
 """
 PAIR_NAMES = tuple(PAIR_MODULES)

@@ -26,6 +26,7 @@ from cluster.sim.room_clients import room_call
 from cluster.sim.simulator import FactWatcher, World
 from cluster.store.ring import partition_of
 
+NODES: Final = 5
 QUIET: Final = replace(DEMO, observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0))
 """The demo configuration with message tracing disabled. Metrics reports still contain all totals.
 """

@@ -197,7 +197,7 @@ class _Pairs(Mapping[str, Pair]):
     """
 
     def __getitem__(self, name: str) -> Pair:
-        module = import_module(f"cluster.experiments.{PAIR_MODULES[name]}")
+        module = import_module(f"cluster.experiments.pairs.{PAIR_MODULES[name]}")
         pair: Pair = getattr(module, name.replace("-", "_").upper())
         return pair
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, ObserveConfig
 from cluster.effects import DeliverToListeners
 from cluster.experiments.overlay_simulation import PEERS, BroadcastTrace, OverlayRun, run_overlay
-from cluster.experiments.pair_cluster import QUIET, PairCluster
+from cluster.experiments.pair_cluster import NODES, QUIET, PairCluster
 from cluster.experiments.pair_record import (
     Figure,
     Pair,
@@ -36,7 +36,6 @@ from cluster.sim.simulator import Host
 # The wrong variant must also query each member for its subscribers, which takes two messages per
 # member. Those messages are not counted.
 
-NODES: Final = 5
 SUBSCRIBERS_PER_NODE: Final = 60
 """Number of subscribers on each node."""
 TOPIC: Final = "show"

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, Config
 from cluster.effects import Persist, PutRecord
-from cluster.experiments.pair_cluster import QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pair_cluster import NODES, QUIET, ObservedBeliefs, PairCluster
 from cluster.experiments.pair_record import (
     Figure,
     Pair,
@@ -27,8 +27,6 @@ from cluster.facts import Fact, ProbeMissed
 from cluster.membership.members import NodeId
 from cluster.messages import Ack, Packet, Ping, PutRequest
 from cluster.sim.simulator import Host
-
-NODES: Final = 5
 
 # --- pair 1: a process is paused for two seconds, with and without a suspicion period -------------
 #

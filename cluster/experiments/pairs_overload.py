@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ArchitectureConfig, ObserveConfig
 from cluster.effects import Response
-from cluster.experiments.pair_cluster import QUIET, PairCluster
+from cluster.experiments.pair_cluster import NODES, QUIET, PairCluster
 from cluster.experiments.pair_record import (
     Figure,
     Pair,
@@ -53,7 +53,6 @@ PULSE_US: Final = 50 * MS
 # mailbox length comes from the master's metrics reports. Disks are slow in all three runs, which
 # keeps the number of requests small enough to simulate in a few seconds.
 
-NODES: Final = 5
 IN_TIME_US: Final = SECOND
 """Maximum 99th percentile latency of accepted requests with a bounded queue, in microseconds."""
 PROBES: Final = 400

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, ArchitectureConfig
-from cluster.experiments.pair_cluster import QUIET, PairCluster
+from cluster.experiments.pair_cluster import NODES, QUIET, PairCluster
 from cluster.experiments.pair_record import Figure, Pair, PairOutcome, PairRun, check, percent
 from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
@@ -199,7 +199,6 @@ MODULO: Final = Pair(
 # sample isn't representative. The ring's table comes from five running nodes. It is measured with
 # one replica per key, like the tokens, and then with the default of three.
 
-NODES: Final = 5
 DRAWS: Final = 100
 MANY: Final = 128
 """Number of tokens per node in the virtual-node variant, which is included for comparison."""

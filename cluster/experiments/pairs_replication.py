@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, RepairConfig
 from cluster.effects import PutRecord, Response
-from cluster.experiments.pair_cluster import NO_TREES, QUIET, PairCluster
+from cluster.experiments.pair_cluster import NO_TREES, NODES, QUIET, PairCluster
 from cluster.experiments.pair_record import (
     Figure,
     Pair,
@@ -42,7 +42,6 @@ from cluster.store.crdt import LwwSet, SetAdd, typed
 from cluster.store.ring import partition_of
 from cluster.store.versions import Record, leaf_of, position
 
-NODES: Final = 5
 KEYS: Final = 100
 
 # --- pair 9: acknowledged writes after the loss of a disk, with W=1 and W=2 -----------------------

@@ -11,7 +11,7 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pair_cluster import POINTS, PairCluster, QuizRooms
+from cluster.experiments.pair_cluster import NODES, POINTS, PairCluster, QuizRooms
 from cluster.experiments.pair_record import (
     Figure,
     Pair,
@@ -25,8 +25,6 @@ from cluster.facts import Fact, RoomMoved
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import Keep
 from cluster.rooms.quiz import BEHAVIOURS, Quiz, QuizBehaviour, encode_quiz, merge_quizzes
-
-NODES: Final = 5
 
 # --- pair 13: a room runs on both sides of a network partition ------------------------------------
 #

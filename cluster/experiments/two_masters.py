@@ -29,7 +29,7 @@ from cluster.analysis.losses import Measures, measure
 from cluster.analysis.masters import MasterHistory
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
-from cluster.experiments.pair_cluster import AGREED_WITHIN_US, QUIET, PairCluster
+from cluster.experiments.pair_cluster import AGREED_WITHIN_US, NODES, QUIET, PairCluster
 from cluster.experiments.pair_record import (
     Figure,
     Pair,
@@ -44,7 +44,6 @@ from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.cluster import RESPONSE_TIMEOUT_US
 
-NODES: Final = 5
 BEFORE_US: Final = SECOND
 """Microseconds for which clients write before the network partition starts."""
 SPLIT_US: Final = 6 * SECOND

@@ -13,10 +13,11 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.experiments import PAIR_NAMES, pairs_detection
+from cluster.experiments import PAIR_NAMES
 from cluster.experiments.pair_cluster import QUIET
 from cluster.experiments.pair_record import PAIRS, PairOutcome, PairRecord, PairRun, check, play
 from cluster.experiments.pairs_broadcast import run_full_mesh
+from cluster.experiments.pairs_detection import ALONE, HEARTBEAT, NO_PROBES, PAUSE_US, PERIOD_US
 from cluster.experiments.pairs_overload import run_one_queue, run_three_queues, slope
 from cluster.experiments.pairs_placement import run_modulo
 from cluster.rooms.quiz import BEHAVIOURS
@@ -93,7 +94,7 @@ def test_wording_separates_quoted_figures_from_measured_ones() -> None:
 def test_all_to_all_pings_grow_with_the_cluster_and_swim_pings_do_not() -> None:
     record = judged(play("asking-all", SEED))
     # Each of 16 nodes pings 15 peers, or one, per period, give or take a ping at each end.
-    periods = SECOND / pairs_detection.PERIOD_US
+    periods = SECOND / PERIOD_US
     everybody, one = values(record, "total-pings")
     assert everybody == pytest.approx(16 * 15 * periods, rel=0.02)
     assert one == pytest.approx(16 * periods, rel=0.05)
@@ -104,16 +105,16 @@ def test_all_to_all_pings_grow_with_the_cluster_and_swim_pings_do_not() -> None:
 def test_naive_configs_differ_from_the_demo_only_in_failure_detection() -> None:
     demo = QUIET.membership
     probing = {"probe_period_us": demo.probe_period_us, "health_max": demo.health_max}
-    unasked = pairs_detection.NO_PROBES
+    unasked = NO_PROBES
     assert replace(unasked, membership=replace(unasked.membership, **probing)) == QUIET
-    naive = pairs_detection.HEARTBEAT.membership
-    assert naive.probe_period_us == demo.probe_period_us < pairs_detection.PAUSE_US
-    outlasts = demo.suspicion_min_us > pairs_detection.PAUSE_US + SECOND // 2
+    naive = HEARTBEAT.membership
+    assert naive.probe_period_us == demo.probe_period_us < PAUSE_US
+    outlasts = demo.suspicion_min_us > PAUSE_US + SECOND // 2
     assert outlasts, (
         "a suspicion must outlast the talk's pause of 2 s, or a paused node is declared dead"
     )
     assert naive.indirect_probes == demo.indirect_probes
-    assert replace(pairs_detection.ALONE, indirect_probes=demo.indirect_probes) == demo
+    assert replace(ALONE, indirect_probes=demo.indirect_probes) == demo
 
 
 # --- masters, queues, broadcasts ----------------------------------------------------------------
