@@ -304,7 +304,7 @@ def talk(args: argparse.Namespace) -> int:
 
 
 def _load_deck(path: Path) -> Deck:
-    from cluster.experiments.pair_record import PAIRS
+    from cluster.experiments.pairs.model import PAIRS
     from talk.cli_files import EXIT_INVALID_DECK
     from talk.deck.model import DeckError
     from talk.deck.parser import find_deck_errors, open_deck

@@ -19,7 +19,7 @@ from tui.cli.output import say, show, warn
 from tui.dashboard.saving import is_device, replace_text
 
 if TYPE_CHECKING:
-    from cluster.experiments.pair_record import PairRecord
+    from cluster.experiments.pairs.model import PairRecord
     from talk.deck.lint import Complaint
     from talk.deck.model import Deck
     from talk.rehearsal import Rehearsal
@@ -131,7 +131,7 @@ EXIT_INVALID_DECK: Final = 3
 
 def print_keywords() -> int:
     """Print the keyword reference of the deck format, and return the exit status."""
-    from cluster.experiments.pair_record import PAIRS
+    from cluster.experiments.pairs.model import PAIRS
     from talk.deck.vocabulary import keyword_reference
     from talk.stage.measures import MEASURES
 
@@ -172,7 +172,7 @@ def lint(path: Path) -> int:
     """Print a deck's errors or, if there are none, its lint warnings. Return a nonzero exit status
     if there was an error or a warning.
     """
-    from cluster.experiments.pair_record import PAIRS
+    from cluster.experiments.pairs.model import PAIRS
     from talk.deck.lint import speaking_time_summary
     from talk.deck.parser import find_deck_errors, open_deck
     from talk.stage.measures import MEASURES
@@ -190,7 +190,7 @@ def lint(path: Path) -> int:
 
 def reload_when_saved(app: StageApp) -> DeckReloader:
     """Make the stage reload its deck whenever one of the deck's files is saved."""
-    from cluster.experiments.pair_record import PAIRS
+    from cluster.experiments.pairs.model import PAIRS
     from talk.deck.parser import open_deck
     from talk.stage.measures import MEASURES
     from talk.stage.reload import DeckReloader

@@ -8,7 +8,7 @@ from difflib import get_close_matches
 
 from msgspec import Struct
 
-from cluster.experiments.pair_record import PairRecord
+from cluster.experiments.pairs.model import PairRecord
 
 viewer_count = property(lambda site: len(site.pages))
 

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 from msgspec import Struct, field
 
-from cluster.experiments.pair_record import PairRecord
+from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE

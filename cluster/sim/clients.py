@@ -1,7 +1,7 @@
 """Simulated clients, which retry each operation on different nodes and record its outcome.
 
 `Clients` implements retries and timeouts, and a subclass defines the workload. `MixedClients` reads
-and writes keys, `room_clients` sends messages to rooms, and `cluster.experiments.compare_schedules`
+and writes keys, `room_clients` sends messages to rooms, and `cluster.experiments.compare.schedules`
 runs one workload on five architectures. A workload runs on any implementation of `Nodes`, whether
 simulated or real.
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.experiments.overlay_simulation import BroadcastTrace
+from cluster.experiments.overlay.traces import BroadcastTrace
 from talk.deck.model import Live
 from talk.learn.card import natural_height, paint_card
 from talk.learn.key_panel import paint_key_panel

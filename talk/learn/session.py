@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pair_record import PairRecord
+from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
 from cluster.membership.members import NodeId
 from talk.deck.model import Act, Wait

@@ -13,8 +13,8 @@ from talk.deck.model import Deck, Live, pictures_of
 from talk.deck.vocabulary import MESH
 
 if TYPE_CHECKING:
-    from cluster.experiments.overlay_simulation import BroadcastTrace
-    from cluster.experiments.pairs_overload import FloodSeries
+    from cluster.experiments.overlay.traces import BroadcastTrace
+    from cluster.experiments.pairs.overload import FloodSeries
 
 
 WORK_S: Final = 120
@@ -30,7 +30,7 @@ class FilmError(Exception):
 
 async def simulate_overlay(seed: int) -> Film:
     """Simulate the overlay broadcasts in a worker process. Raise `FilmError` on failure."""
-    from cluster.experiments.overlay_simulation import BroadcastTrace
+    from cluster.experiments.overlay.traces import BroadcastTrace
 
     return await _run_in_worker(
         "overlay.simulation:broadcast_traces", tuple[BroadcastTrace, ...], seed, "overlay"
@@ -39,7 +39,7 @@ async def simulate_overlay(seed: int) -> Film:
 
 async def simulate_pipelines(seed: int) -> Flood:
     """Simulate the three overloaded pipelines in a worker process. Raise `FilmError` on failure."""
-    from cluster.experiments.pairs_overload import FloodSeries
+    from cluster.experiments.pairs.overload import FloodSeries
 
     return await _run_in_worker(
         "pairs.overload:flood_series", tuple[FloodSeries, ...], seed, "pipelines"

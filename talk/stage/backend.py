@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from cluster.experiments.pair_record import PairRecord
+from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
 from talk.deck.model import Act, Need
 from tui.view.model import ClusterView

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.experiments.pair_record import PAIRS, PairRecord, play
+from cluster.experiments.pairs.model import PAIRS, PairRecord, play
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.workers import WorkerDiedError, WorkerProcess, WorkFailedError
 from talk.stage.backend import Progress, TalkBackendError

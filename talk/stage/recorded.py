@@ -20,7 +20,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from cluster.experiments.pair_record import PairRecord
+from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE

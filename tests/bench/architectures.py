@@ -16,15 +16,14 @@ import argparse
 import sys
 import time
 
-from cluster.experiments.compare import (
+from cluster.experiments.compare.expectations import (
     EXPECTATIONS,
-    FUNCTION,
     KEPT_PROMISES,
-    ComparisonOrder,
     Expectation,
     expectation_order,
 )
-from cluster.experiments.compare_record import ArchitectureResult
+from cluster.experiments.compare.results import ArchitectureResult
+from cluster.experiments.compare.simulated import FUNCTION, ComparisonOrder
 from cluster.sim.workers import WorkerPool
 from tui.cli.commands.sim import jobs, seed_range
 

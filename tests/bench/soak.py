@@ -43,8 +43,8 @@ from cluster.api.client import Call, PeerClient
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
 from cluster.encryption import Keyring
-from cluster.experiments.compare_real import SLACK_S, ProcessNodes
-from cluster.experiments.compare_schedules import CLIENT_TIMEOUT_US
+from cluster.experiments.compare.real import SLACK_S, ProcessNodes
+from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
 from cluster.membership.members import Address, NodeId
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
 from cluster.sim.clients import KeyOperation, MixedClients, values_of

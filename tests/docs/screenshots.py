@@ -16,8 +16,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.experiments import compare
-from cluster.experiments.compare_record import ARCHITECTURES
+from cluster.experiments.compare import simulated as compare
+from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.faults import FaultOrder
 from cluster.membership.members import NodeId
 from cluster.sim.interactive import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession

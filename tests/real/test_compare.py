@@ -13,10 +13,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND, ArchitectureName
-from cluster.experiments.compare import ComparisonOrder
-from cluster.experiments.compare_real import RealComparison
-from cluster.experiments.compare_record import ArchitectureResult, result_violations
-from cluster.experiments.compare_schedules import plan
+from cluster.experiments.compare.real import RealComparison
+from cluster.experiments.compare.results import ArchitectureResult, result_violations
+from cluster.experiments.compare.schedules import plan
+from cluster.experiments.compare.simulated import ComparisonOrder
 from cluster.lab.lab_facts import LabError
 from cluster.sim.faults import Episode
 from tests.runtime.failures import raises_kind

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, check
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.check import check
 from talk.deck.parser import open_deck
 from talk.stage.measures import MEASURES

@@ -10,7 +10,7 @@ from xml.etree import ElementTree as Xml
 
 import pytest
 
-from cluster.experiments.overlay_simulation import broadcast_traces
+from cluster.experiments.overlay.simulation import broadcast_traces
 from talk.check import DeckReport, check
 from talk.export import FRAMES, Shot, ShotCollector, page
 from talk.report import summary_line

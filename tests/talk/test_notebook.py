@@ -10,7 +10,7 @@ from time import monotonic
 
 import pytest
 
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, SlideReport, check
 from talk.deck.parser import open_deck
 from talk.notebook import FORCE_MARKDOWN, render_notebook

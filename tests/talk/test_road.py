@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, check, claimed_experiments
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.experiments.compare_record import (
+from cluster.experiments.compare.results import (
     ARCHITECTURES,
     SCHEDULES,
     ArchitectureResult,
@@ -26,7 +26,7 @@ from tui.scene import CompareState
 
 SEED: Final = 1
 """The seed of the first run, which gives the same table as `masterless compare`."""
-ROWS: Final = "cluster.experiments.compare:play"
+ROWS: Final = "cluster.experiments.compare.simulated:play"
 NO_FAULTS_HERE: Final = "This tab runs simulations. Press 1 for the live cluster."
 NICE: Final = 10
 """The nice value of the worker process."""
@@ -124,7 +124,7 @@ async def run_comparison(
 
 
 def _import_comparison():
-    from cluster.experiments.compare import ComparisonOrder, build_comparison
+    from cluster.experiments.compare.simulated import ComparisonOrder, build_comparison
 
     return ComparisonOrder, build_comparison
 

@@ -12,10 +12,13 @@ from msgspec.structs import replace
 from cluster.compat.adapters.simulator import Overheard
 from cluster.compat.signatures import stand_in
 from cluster.config import Config
-from cluster.experiments import compare, overlay_simulation, pair_cluster, pair_record
-from cluster.experiments.compare_record import ArchitectureResult
-from cluster.experiments.pair_cluster import POINTS, QUIET, PairCluster, QuizRooms
-from cluster.experiments.pair_record import Pair, PairClaim, PairRecord, PairRun, Progress, Way
+from cluster.experiments.compare import simulated as compare
+from cluster.experiments.compare.results import ArchitectureResult
+from cluster.experiments.overlay import simulation as overlay_simulation
+from cluster.experiments.pairs import harness as pair_cluster
+from cluster.experiments.pairs import model as pair_record
+from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizRooms
+from cluster.experiments.pairs.model import Pair, PairClaim, PairRecord, PairRun, Progress, Way
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.membership.members import MemberState, NodeId
 from cluster.sim.cluster import SimulatedCluster, TimedAnswer

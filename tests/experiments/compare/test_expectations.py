@@ -9,15 +9,14 @@ from functools import cache
 
 import pytest
 
-from cluster.experiments.compare import (
+from cluster.experiments.compare.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
-    ComparisonOrder,
     Expectation,
     expectation_order,
-    play,
 )
-from cluster.experiments.compare_record import ArchitectureResult
+from cluster.experiments.compare.results import ArchitectureResult
+from cluster.experiments.compare.simulated import ComparisonOrder, play
 
 
 def held(bar: Expectation, seeds: range) -> None:

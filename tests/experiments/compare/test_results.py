@@ -7,8 +7,8 @@ from functools import cache
 import pytest
 
 from cluster.config import ArchitectureName
-from cluster.experiments.compare import ComparisonOrder, compare, compare_all, play
-from cluster.experiments.compare_record import ArchitectureResult, ScheduleName
+from cluster.experiments.compare.results import ArchitectureResult, ScheduleName
+from cluster.experiments.compare.simulated import ComparisonOrder, compare, compare_all, play
 
 SEED = 3
 

@@ -7,8 +7,8 @@ from itertools import pairwise
 import pytest
 
 from cluster.config import SECOND
-from cluster.experiments.compare_record import SCHEDULES
-from cluster.experiments.compare_schedules import (
+from cluster.experiments.compare.results import SCHEDULES
+from cluster.experiments.compare.schedules import (
     AFTER_US,
     BEFORE_US,
     FOUNDERS,

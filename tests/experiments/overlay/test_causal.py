@@ -6,7 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import CausalConfig
-from cluster.experiments.overlay import BroadcastMessage, CausalOrder, Dot, PeerId
+from cluster.experiments.overlay.causal_order import CausalOrder
+from cluster.experiments.overlay.messages import BroadcastMessage, Dot, PeerId
 
 AUTHORS = [PeerId(name) for name in ("ann", "bob", "cy", "dee")]
 READER = PeerId("reader")

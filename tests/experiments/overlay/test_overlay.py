@@ -5,19 +5,17 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import MS, SECOND, CausalConfig
-from cluster.experiments.overlay import PeerId
-from cluster.experiments.overlay_simulation import (
+from cluster.experiments.overlay.messages import PeerId
+from cluster.experiments.overlay.questions import QuestionRound
+from cluster.experiments.overlay.simulation import broadcast_traces
+from cluster.experiments.overlay.traces import (
     NEVER,
     NOBODY,
-    REORDERING,
     BroadcastRecorder,
     BroadcastTrace,
-    LinkDelays,
-    OverlayWorld,
-    QuestionRound,
-    broadcast_traces,
     depths,
 )
+from cluster.experiments.overlay.world import REORDERING, LinkDelays, OverlayWorld
 
 SMALL = 120
 

@@ -6,9 +6,8 @@ import msgspec
 import pytest
 
 from cluster.config import TreeConfig
-from cluster.experiments.overlay import (
-    LAZY,
-    MISSING,
+from cluster.experiments.overlay.broadcast import LAZY, MISSING, Flooding, Plumtree
+from cluster.experiments.overlay.messages import (
     AcceptLink,
     BroadcastMessage,
     DeliverBroadcast,
@@ -16,13 +15,11 @@ from cluster.experiments.overlay import (
     DuplicateBroadcast,
     EagerPush,
     FloodCopy,
-    Flooding,
     ForwardJoin,
     Graft,
     IHave,
     OverlayMessage,
     PeerId,
-    Plumtree,
     Prune,
     SendToPeer,
     Shuffle,

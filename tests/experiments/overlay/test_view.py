@@ -8,15 +8,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import ViewConfig
-from cluster.experiments.overlay import (
-    PROMOTE,
-    SHUFFLE,
+from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
+from cluster.experiments.overlay.messages import (
     AcceptLink,
     DropLink,
     JoinOverlay,
     LinkDown,
     LinkUp,
-    PartialView,
     PeerId,
     RefuseLink,
     RequestLink,

@@ -8,7 +8,8 @@ from __future__ import annotations
 from random import Random
 
 from cluster.config import ViewConfig
-from cluster.experiments.overlay import PartialView, PeerId, SendToPeer, ViewEffect, ViewMessage
+from cluster.experiments.overlay.hyparview import PartialView
+from cluster.experiments.overlay.messages import PeerId, SendToPeer, ViewEffect, ViewMessage
 
 
 class Table:

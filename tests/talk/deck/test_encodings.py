@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.deck.model import Deck, DeckError
 from talk.deck.parser import open_deck
 from talk.stage.measures import MEASURES

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.check import check
 from talk.deck import vocabulary
 from talk.deck.comments import COMMANDS, TALK_SETTINGS

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.experiments.overlay_simulation import broadcast_traces
+from cluster.experiments.overlay.simulation import broadcast_traces
 from talk.deck.model import Live
 from talk.deck.vocabulary import LIVES, WAVES
 from talk.pictures.animations import KIND, FilmPlayer

@@ -7,7 +7,7 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.experiments.pair_record import PAIRS, PairRecord, play
+from cluster.experiments.pairs.model import PAIRS, PairRecord, play
 from talk.deck.model import Live
 from talk.pictures.big_font import large
 from talk.pictures.pair import paint_pair

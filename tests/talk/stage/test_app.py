@@ -7,7 +7,7 @@ from pathlib import Path
 from time import monotonic
 
 from cluster.config import SECOND
-from cluster.experiments.pair_record import PAIRS
+from cluster.experiments.pairs.model import PAIRS
 from talk.cli import BUNDLED_DECK
 from talk.deck.parser import open_deck
 from talk.stage.app import StageApp, StageOptions

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pair_record import PairClaim, PairRecord
+from cluster.experiments.pairs.model import PairClaim, PairRecord
 from cluster.facts import Fact, HintStored, Payload, RoomExited, WorkloadCounted
 from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import Token

@@ -6,7 +6,7 @@ import asyncio
 import signal
 import sys
 
-from cluster.experiments.pair_record import play
+from cluster.experiments.pairs.model import play
 from talk.stage.pair_worker import PairWorkers
 
 ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"

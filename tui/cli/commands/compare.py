@@ -25,12 +25,12 @@ from tui.cli.progress import ProgressBar
 
 if TYPE_CHECKING:
     from cluster.config import ArchitectureName
-    from cluster.experiments.compare_record import Comparison, ScheduleName
-    from cluster.experiments.pair_record import PairRecord
+    from cluster.experiments.compare.results import Comparison, ScheduleName
+    from cluster.experiments.pairs.model import PairRecord
 
 
 SCHEDULES: Final = ("kill-one", "kill-master", "pause-master", "split-2-3", "grow-5-to-6", "churn")
-"""Copy of the schedule names in `cluster.experiments.compare_record`, which is too slow to import
+"""Copy of the schedule names in `cluster.experiments.compare.results`, which is too slow to import
 for `--help`.
 """
 SEED: Final = 1
@@ -147,7 +147,7 @@ class _ComparisonRequest(NamedTuple):
 
 
 def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs: int) -> None:
-    from cluster.experiments.compare import compare_all
+    from cluster.experiments.compare.simulated import compare_all
     from cluster.sim.workers import WorkerDiedError
 
     schedules, names, seed, lasting_us = request
@@ -163,7 +163,7 @@ def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs:
 async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutput) -> int:
     from contextlib import aclosing
 
-    from cluster.experiments.compare_real import compare_real
+    from cluster.experiments.compare.real import compare_real
     from cluster.lab.lab_facts import LabError
 
     interrupt_on_termination()
@@ -214,7 +214,7 @@ def _lasting_us(args: argparse.Namespace) -> int:
     """Return the value of `--for` in microseconds. Without the option, return 0, which selects each
     fault schedule's default duration.
     """
-    from cluster.experiments.compare_schedules import plan
+    from cluster.experiments.compare.schedules import plan
 
     lasting_us = int((args.lasting or 0) * 1_000_000)
     try:
@@ -256,7 +256,7 @@ def seed(text: str) -> int:
 
 
 def pair(args: argparse.Namespace) -> int:
-    from cluster.experiments.pair_record import PAIRS, play
+    from cluster.experiments.pairs.model import PAIRS, play
     from cluster.sim.cluster import NotReachedError
     from cluster.sim.workers import reduce_gc_frequency
     from tui.cli.commands.sim_check import TrialOutput

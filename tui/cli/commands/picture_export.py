@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.experiments.compare_record import Comparison
-from cluster.experiments.pair_record import PAIRS, PairRecord
+from cluster.experiments.compare.results import Comparison
+from cluster.experiments.pairs.model import PAIRS, PairRecord
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.output import warn
 from tui.dashboard.saving import replace_text

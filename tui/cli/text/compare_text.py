@@ -14,14 +14,14 @@ import msgspec
 
 from cluster.analysis.losses import OutcomeCounts
 from cluster.config import SECOND
-from cluster.experiments.compare_record import (
+from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     comparison_violations,
     percent,
     seconds,
 )
-from cluster.experiments.pair_record import BOUNDS, Figure, Pair, PairClaim, PairRecord, Quoted
+from cluster.experiments.pairs.model import BOUNDS, Figure, Pair, PairClaim, PairRecord, Quoted
 from tui.view.format import number
 
 CHART_WIDTH_RANGE: Final = (16, 72)

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
-from cluster.experiments.compare_record import (
+from cluster.experiments.compare.results import (
     ARCHITECTURES,
     SCHEDULES,
     ArchitectureResult,

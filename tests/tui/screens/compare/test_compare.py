@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.analysis.losses import KeyMoves, Measures, Outage, OutcomeCounts
 from cluster.analysis.masters import MasterSpan
 from cluster.config import MS, SECOND, ArchitectureName
-from cluster.experiments.compare_record import (
+from cluster.experiments.compare.results import (
     ARCHITECTURES,
     BUCKET_US,
     SCHEDULES,

@@ -14,12 +14,14 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments import PAIR_NAMES
-from cluster.experiments.pair_cluster import QUIET
-from cluster.experiments.pair_record import PAIRS, PairOutcome, PairRecord, PairRun, check, play
-from cluster.experiments.pairs_broadcast import run_full_mesh
-from cluster.experiments.pairs_detection import ALONE, HEARTBEAT, NO_PROBES, PAUSE_US, PERIOD_US
-from cluster.experiments.pairs_overload import run_one_queue, run_three_queues, slope
-from cluster.experiments.pairs_placement import run_modulo
+from cluster.experiments.pairs.broadcast import run_full_mesh
+from cluster.experiments.pairs.detection.asking_all import NO_PROBES, PERIOD_US
+from cluster.experiments.pairs.detection.missed_heartbeat import HEARTBEAT, PAUSE_US
+from cluster.experiments.pairs.detection.own_link import ALONE
+from cluster.experiments.pairs.harness import QUIET
+from cluster.experiments.pairs.model import PAIRS, PairOutcome, PairRecord, PairRun, check, play
+from cluster.experiments.pairs.overload import run_one_queue, run_three_queues, slope
+from cluster.experiments.pairs.placement import run_modulo
 from cluster.rooms.quiz import BEHAVIOURS
 from tui.cli.text.compare_text import pair_document, pair_text
 

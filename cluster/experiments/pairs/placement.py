@@ -10,8 +10,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, ArchitectureConfig
-from cluster.experiments.pair_cluster import NODES, QUIET, PairCluster
-from cluster.experiments.pair_record import Figure, Pair, PairOutcome, PairRun, check, percent
+from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, percent
 from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
 from cluster.store.ring import Ring, build_ring, partition_of

@@ -11,8 +11,8 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pair_cluster import NODES, POINTS, PairCluster, QuizRooms
-from cluster.experiments.pair_record import (
+from cluster.experiments.pairs.harness import NODES, POINTS, PairCluster, QuizRooms
+from cluster.experiments.pairs.model import (
     Figure,
     Pair,
     PairOutcome,

@@ -10,7 +10,7 @@ that a given fraction of seeds must show. `compare_real` runs the same compariso
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -21,27 +21,19 @@ from cluster.analysis.linearizable import check_linearizable, with_final_reads
 from cluster.analysis.losses import KeyMoves, OutcomeCounts, count_moves, measure
 from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, spans_within
 from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureName, ObserveConfig
-from cluster.experiments.compare_record import (
+from cluster.experiments.compare.results import (
     ARCHITECTURES,
     BUCKET_US,
-    HANDOVER_OVERLAP_US,
-    SAFE_ARCHITECTURES,
-    SCHEDULES,
     ArchitectureResult,
     Comparison,
     NodeAnswers,
     Progress,
     RegisterVerdict,
     ScheduleName,
-    percent,
-    result_violations,
-    seconds,
 )
-from cluster.experiments.compare_schedules import (
-    CHURN_LASTING_US,
+from cluster.experiments.compare.schedules import (
     CLIENT_TIMEOUT_US,
     FOUNDERS,
-    LASTING_LEAST_US,
     SCHEDULE_DESCRIPTIONS,
     Commit,
     Load,
@@ -51,6 +43,7 @@ from cluster.experiments.compare_schedules import (
     planned_requests,
     with_master,
 )
+from cluster.experiments.compare.summary import verdict
 from cluster.facts import Fact, RingChanged
 from cluster.membership.members import NOBODY, NodeId
 from cluster.messages import GetRequest
@@ -388,114 +381,7 @@ def _count_outcomes(began: int, operations: list[ClientOperation]) -> OutcomeCou
     )
 
 
-def verdict(row: ArchitectureResult, plan: SchedulePlan) -> str:
-    """Return a one-sentence summary of an architecture's result, with the worst problems first.
-
-    Lost writes come before failed requests. If no writes were lost, the summary says so, because
-    that is the benefit for which an architecture gives up availability.
-    """
-    parts = [
-        *_describe_losses(row),
-        _describe_availability(row, plan),
-        *_describe_anomalies(row),
-        *_describe_moves(row),
-    ]
-    if not row.measures.lost_count and not row.measures.unread:
-        parts.append("lost no writes")
-    if row.settled_us is None:
-        parts.append("and had not converged by the final read")
-    text = ", ".join(parts)
-    return text[:1].upper() + text[1:] + "."
-
-
-def _describe_losses(row: ArchitectureResult) -> list[str]:
-    measures = row.measures
-    parts: list[str] = []
-    if measures.lost_count:
-        lost = f"lost {measures.lost_count:,} of {_format_write_count(measures.acknowledged)}"
-        reason = _describe_loss_cause(row)
-        parts.append(f"{lost}: {reason}" if reason else lost)
-    elif measures.dual_master_us:
-        parts.append(f"had two masters for {seconds(measures.dual_master_us)}")
-    if measures.unread:
-        parts.append(
-            f"could not read back {measures.unread:,} of {_format_write_count(measures.acknowledged)}"
-        )
-    return parts
-
-
-def _describe_loss_cause(row: ArchitectureResult) -> str:
-    """Return a phrase that explains why writes were lost, such as "two masters for 3.0 s". The
-    explanation is based on what the masters reported.
-    """
-    parts: list[str] = []
-    if row.measures.dual_master_us >= HANDOVER_OVERLAP_US:
-        parts.append(f"two masters for {seconds(row.measures.dual_master_us)}")
-    for node, master in sorted(
-        {(discard.node, discard.master) for discard in row.discards if discard.count}
-    ):
-        count = sum(d.count for d in row.discards if (d.node, d.master) == (node, master))
-        parts.append(f"{node} discarded {count:,} records to resync with {master}")
-    return " and ".join(parts)
-
-
-def _format_write_count(acknowledged: int) -> str:
-    return f"{acknowledged:,} acknowledged writes"
-
-
-def _describe_availability(row: ArchitectureResult, plan: SchedulePlan) -> str:
-    """Return a phrase that says what percentage of requests succeeded during the fault. The phrase
-    also mentions the nodes that served no requests.
-    """
-    started_at, ended = plan.hurt_us
-    span = seconds(ended - started_at)
-    share = row.during.share
-    if share is None:
-        return "received no requests"
-    if row.during.ok == 0:
-        alive = sum(1 for counts in row.asked if counts.tried)
-        return f"served no requests for {span} with {alive} nodes alive"
-    unserved = [counts.node for counts in row.asked if counts.tried and not counts.ok]
-    description = f"served {percent(share)} during the {span} fault"
-    if unserved:
-        description += f", none on {' '.join(unserved)}"
-    elif plan.name == "split-2-3" and writes_on_both_sides(row.asked, plan):
-        description += ", wrote on both sides"
-    return description
-
-
-def writes_on_both_sides(asked: tuple[NodeAnswers, ...], plan: SchedulePlan) -> bool:
-    """Return whether nodes on both sides of the network partition acknowledged writes during the
-    partition.
-    """
-    split = next(episode for episode in plan.episodes if episode.kind == "partition")
-    minority = {split.subject, *split.peers}
-    written = {counts.node for counts in asked if counts.written}
-    return bool(written & minority) and bool(written - minority)
-
-
-def _describe_anomalies(row: ArchitectureResult) -> list[str]:
-    parts: list[str] = []
-    if row.single.answer == "no":
-        parts.append(f"was not linearizable ({row.single.anomaly})")
-    if row.measures.stale_count:
-        parts.append(f"{_format_read_count(row.measures.stale_count)} missed an acknowledged write")
-    if row.measures.nowhere_count:
-        parts.append(f"returned {row.measures.nowhere_count:,} values that no client wrote")
-    if row.split_terms:
-        parts.append(f"had two masters in {len(row.split_terms)} terms")
-    return parts
-
-
-def _format_read_count(count: int) -> str:
-    return "1 read" if count == 1 else f"{count:,} reads"
-
-
-def _describe_moves(row: ArchitectureResult) -> list[str]:
-    return [f"moved {percent(row.moved_share)} of all replicas"] if row.moved.places_moved else []
-
-
-FUNCTION: Final = "cluster.experiments.compare:play"
+FUNCTION: Final = "cluster.experiments.compare.simulated:play"
 """Import path of the function that a worker process calls for each `ComparisonOrder`."""
 JOBS: Final = 2
 """Default number of simulations that run in parallel."""
@@ -579,133 +465,3 @@ def build_comparison(
         hurt_us=schedule_plan.hurt_us,
         rows=tuple(rows),
     )
-
-
-class Expectation(Struct, frozen=True):
-    """An expected result of running one cluster architecture under one fault schedule. The result
-    must occur for at least a given fraction of random seeds.
-
-    Expected data loss is checked as strictly as expected safety, so that an architecture isn't
-    presented as unsafe because of one unlucky seed. The seed determines everything that a schedule
-    doesn't specify, including latencies, fault times and client requests.
-    """
-
-    schedule: ScheduleName
-    architecture: ArchitectureName
-    text: str
-    least: float
-    """Minimum fraction of seeds that must show the result."""
-    short: Callable[[ArchitectureResult], list[str]]
-    """Function that lists the ways in which a result misses the expectation. An empty list means
-    success.
-    """
-
-    @property
-    def name(self) -> str:
-        return f"{self.architecture}/{self.schedule}"
-
-
-def expectation_order(bar: Expectation, seed: int) -> ComparisonOrder:
-    """Return the simulation parameters for checking an expectation with one seed.
-
-    The workload is small, so that a thousand seeds can be run.
-    """
-    rng = RandomStreams(seed).stream("bars")
-    load = Load(
-        requests_per_s=rng.randint(14, 30),
-        keys=rng.randint(40, 200),
-        hot_keys=rng.randint(2, 4),
-        # With last-write-wins, writers of a key needn't take turns. Concurrent writes are a harder
-        # test of linearizability.
-        turns=bar.architecture != "majority",
-    )
-    base_us = CHURN_LASTING_US if bar.schedule == "churn" else LASTING_LEAST_US
-    lasting_us = base_us + rng.randrange(3 * SECOND)
-    return ComparisonOrder(bar.schedule, seed, bar.architecture, lasting_us, load)
-
-
-def _check_loses_writes(row: ArchitectureResult) -> list[str]:
-    problems: list[str] = []
-    if not row.measures.lost_count:
-        problems.append("lost no acknowledged write")
-    if not row.measures.dual_master_us:
-        problems.append("never had two masters")
-    return problems
-
-
-def _check_one_master_per_term(row: ArchitectureResult) -> list[str]:
-    problems = result_violations(row)
-    if row.commit_terms < 2:
-        problems.append(
-            f"acknowledged writes in {row.commit_terms} terms: the master never changed"
-        )
-    return problems
-
-
-def _check_writes_on_all_nodes(row: ArchitectureResult) -> list[str]:
-    nodes_without_writes = [counts.node for counts in row.asked if not counts.written]
-    problems = result_violations(row)
-    if len(row.asked) < 5 or nodes_without_writes:
-        problems.append(
-            f"acknowledged no write during the partition on {' '.join(nodes_without_writes) or 'some nodes'}"
-        )
-    return problems
-
-
-def _check_unavailable_without_master(row: ArchitectureResult) -> list[str]:
-    problems: list[str] = []
-    if row.during.ok:
-        problems.append(f"served {row.during.ok} requests after its master was killed")
-    alive = {counts.node for counts in row.asked if counts.tried}
-    if alive != {"n2", "n3", "n4", "n5"}:
-        problems.append(
-            f"received requests on {' '.join(sorted(alive))} instead of on the four surviving nodes"
-        )
-    return problems
-
-
-EXPECTATIONS: Final = (
-    Expectation(
-        "split-2-3",
-        "failover",
-        "has two masters and loses acknowledged writes",
-        0.95,
-        _check_loses_writes,
-    ),
-    Expectation(
-        "split-2-3",
-        "majority",
-        "loses no writes, has one master per term, is linearizable",
-        1.0,
-        _check_one_master_per_term,
-    ),
-    Expectation(
-        "split-2-3",
-        "masterless",
-        "loses no writes, accepts writes on every node, converges",
-        1.0,
-        _check_writes_on_all_nodes,
-    ),
-    Expectation(
-        "kill-master",
-        "single",
-        "is unavailable with four nodes alive",
-        1.0,
-        _check_unavailable_without_master,
-    ),
-    Expectation(
-        "kill-master",
-        "primary",
-        "is unavailable with four nodes alive",
-        1.0,
-        _check_unavailable_without_master,
-    ),
-)
-
-KEPT_PROMISES: Final = tuple(
-    Expectation(schedule, architecture, "meets its guarantees", 1.0, result_violations)
-    for architecture in sorted(SAFE_ARCHITECTURES)
-    for schedule in SCHEDULES
-    if schedule != "split-2-3"
-)
-"""Expectations that the safe architectures keep their guarantees under all the other schedules."""

@@ -29,8 +29,8 @@ from cluster.analysis.losses import Measures, measure
 from cluster.analysis.masters import MasterHistory
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
-from cluster.experiments.pair_cluster import AGREED_WITHIN_US, NODES, QUIET, PairCluster
-from cluster.experiments.pair_record import (
+from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, PairCluster
+from cluster.experiments.pairs.model import (
     Figure,
     Pair,
     PairOutcome,

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config, ObserveConfig
-from cluster.experiments.pair_record import PairRun, Way
+from cluster.experiments.pairs.model import PairRun, Way
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
 from cluster.membership.members import MemberState, NodeId

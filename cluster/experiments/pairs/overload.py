@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ArchitectureConfig, ObserveConfig
 from cluster.effects import Response
-from cluster.experiments.pair_cluster import NODES, QUIET, PairCluster
-from cluster.experiments.pair_record import (
+from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
+from cluster.experiments.pairs.model import (
     Figure,
     Pair,
     PairOutcome,

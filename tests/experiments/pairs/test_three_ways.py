@@ -6,13 +6,8 @@ from random import Random
 
 import pytest
 
-from cluster.experiments.pair_record import play
-from cluster.experiments.three_ways import (
-    ANSWERS,
-    PLAYERS,
-    SPECTATOR_READS,
+from cluster.experiments.pairs.concurrency import (
     TEAMS,
-    WAYS,
     ActorRoom,
     ChannelRoom,
     EndlessError,
@@ -22,9 +17,16 @@ from cluster.experiments.three_ways import (
     TransactionRoom,
     UnguardedRoom,
     VersionedNumber,
+    yield_now,
+)
+from cluster.experiments.pairs.model import play
+from cluster.experiments.pairs.three_ways import (
+    ANSWERS,
+    PLAYERS,
+    SPECTATOR_READS,
+    WAYS,
     random_answers,
     run_room,
-    yield_now,
 )
 
 SEEDS = range(20)

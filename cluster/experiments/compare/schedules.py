@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation
 from cluster.config import MS, SECOND
-from cluster.experiments.compare_record import ScheduleMark, ScheduleName
+from cluster.experiments.compare.results import ScheduleMark, ScheduleName
 from cluster.faults import LastingFault
 from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse

@@ -10,9 +10,10 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ObserveConfig
 from cluster.effects import DeliverToListeners
-from cluster.experiments.overlay_simulation import PEERS, BroadcastTrace, OverlayRun, run_overlay
-from cluster.experiments.pair_cluster import NODES, QUIET, PairCluster
-from cluster.experiments.pair_record import (
+from cluster.experiments.overlay.simulation import PEERS, OverlayRun, run_overlay
+from cluster.experiments.overlay.traces import BroadcastTrace
+from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
+from cluster.experiments.pairs.model import (
     Figure,
     Pair,
     PairOutcome,
@@ -151,7 +152,7 @@ PER_SUBSCRIBER: Final = Pair(
 # over a sparse overlay, and reading broadcasts in order of arrival. The right variant uses a
 # partial view (HyParView), a self-healing broadcast tree (Plumtree) and causal order.
 #
-# This pair runs in `cluster.experiments.overlay_simulation`, because cluster nodes know all members and
+# This pair runs in `cluster.experiments.overlay.simulation`, because cluster nodes know all members and
 # don't use these protocols.
 
 LINKS_EACH: Final = 3

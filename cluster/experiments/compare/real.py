@@ -19,7 +19,22 @@ from cluster.api.client import Call
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.config import SECOND, ArchitectureName
 from cluster.effects import Response
-from cluster.experiments.compare import (
+from cluster.experiments.compare.results import (
+    ArchitectureResult,
+    Comparison,
+    Progress,
+    ScheduleName,
+)
+from cluster.experiments.compare.schedules import (
+    CLIENT_TIMEOUT_US,
+    FOUNDERS,
+    ScheduledClients,
+    SchedulePlan,
+    plan,
+    planned_requests,
+    with_master,
+)
+from cluster.experiments.compare.simulated import (
     ComparedRun,
     ComparisonOrder,
     OwnerMoves,
@@ -28,21 +43,6 @@ from cluster.experiments.compare import (
     evaluate_run,
     master_history,
     run_history,
-)
-from cluster.experiments.compare_record import (
-    ArchitectureResult,
-    Comparison,
-    Progress,
-    ScheduleName,
-)
-from cluster.experiments.compare_schedules import (
-    CLIENT_TIMEOUT_US,
-    FOUNDERS,
-    ScheduledClients,
-    SchedulePlan,
-    plan,
-    planned_requests,
-    with_master,
 )
 from cluster.facts import (
     Fact,

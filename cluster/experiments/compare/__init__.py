@@ -1,0 +1,1 @@
+"""The comparison of five architectures under the same faults, workload and checks."""

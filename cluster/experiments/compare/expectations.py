@@ -1,0 +1,154 @@
+"""The results that a given fraction of seeds must show for each architecture and schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import SECOND, ArchitectureName
+from cluster.experiments.compare.results import (
+    SAFE_ARCHITECTURES,
+    SCHEDULES,
+    ArchitectureResult,
+    ScheduleName,
+    result_violations,
+)
+from cluster.experiments.compare.schedules import (
+    CHURN_LASTING_US,
+    LASTING_LEAST_US,
+    Load,
+)
+from cluster.experiments.compare.simulated import ComparisonOrder
+from cluster.sim.simulator import RandomStreams
+
+
+class Expectation(Struct, frozen=True):
+    """An expected result of running one cluster architecture under one fault schedule. The result
+    must occur for at least a given fraction of random seeds.
+
+    Expected data loss is checked as strictly as expected safety, so that an architecture isn't
+    presented as unsafe because of one unlucky seed. The seed determines everything that a schedule
+    doesn't specify, including latencies, fault times and client requests.
+    """
+
+    schedule: ScheduleName
+    architecture: ArchitectureName
+    text: str
+    least: float
+    """Minimum fraction of seeds that must show the result."""
+    short: Callable[[ArchitectureResult], list[str]]
+    """Function that lists the ways in which a result misses the expectation. An empty list means
+    success.
+    """
+
+    @property
+    def name(self) -> str:
+        return f"{self.architecture}/{self.schedule}"
+
+
+def expectation_order(bar: Expectation, seed: int) -> ComparisonOrder:
+    """Return the simulation parameters for checking an expectation with one seed.
+
+    The workload is small, so that a thousand seeds can be run.
+    """
+    rng = RandomStreams(seed).stream("bars")
+    load = Load(
+        requests_per_s=rng.randint(14, 30),
+        keys=rng.randint(40, 200),
+        hot_keys=rng.randint(2, 4),
+        # With last-write-wins, writers of a key needn't take turns. Concurrent writes are a harder
+        # test of linearizability.
+        turns=bar.architecture != "majority",
+    )
+    base_us = CHURN_LASTING_US if bar.schedule == "churn" else LASTING_LEAST_US
+    lasting_us = base_us + rng.randrange(3 * SECOND)
+    return ComparisonOrder(bar.schedule, seed, bar.architecture, lasting_us, load)
+
+
+def _check_loses_writes(row: ArchitectureResult) -> list[str]:
+    problems: list[str] = []
+    if not row.measures.lost_count:
+        problems.append("lost no acknowledged write")
+    if not row.measures.dual_master_us:
+        problems.append("never had two masters")
+    return problems
+
+
+def _check_one_master_per_term(row: ArchitectureResult) -> list[str]:
+    problems = result_violations(row)
+    if row.commit_terms < 2:
+        problems.append(
+            f"acknowledged writes in {row.commit_terms} terms: the master never changed"
+        )
+    return problems
+
+
+def _check_writes_on_all_nodes(row: ArchitectureResult) -> list[str]:
+    nodes_without_writes = [counts.node for counts in row.asked if not counts.written]
+    problems = result_violations(row)
+    if len(row.asked) < 5 or nodes_without_writes:
+        problems.append(
+            f"acknowledged no write during the partition on {' '.join(nodes_without_writes) or 'some nodes'}"
+        )
+    return problems
+
+
+def _check_unavailable_without_master(row: ArchitectureResult) -> list[str]:
+    problems: list[str] = []
+    if row.during.ok:
+        problems.append(f"served {row.during.ok} requests after its master was killed")
+    alive = {counts.node for counts in row.asked if counts.tried}
+    if alive != {"n2", "n3", "n4", "n5"}:
+        problems.append(
+            f"received requests on {' '.join(sorted(alive))} instead of on the four surviving nodes"
+        )
+    return problems
+
+
+EXPECTATIONS: Final = (
+    Expectation(
+        "split-2-3",
+        "failover",
+        "has two masters and loses acknowledged writes",
+        0.95,
+        _check_loses_writes,
+    ),
+    Expectation(
+        "split-2-3",
+        "majority",
+        "loses no writes, has one master per term, is linearizable",
+        1.0,
+        _check_one_master_per_term,
+    ),
+    Expectation(
+        "split-2-3",
+        "masterless",
+        "loses no writes, accepts writes on every node, converges",
+        1.0,
+        _check_writes_on_all_nodes,
+    ),
+    Expectation(
+        "kill-master",
+        "single",
+        "is unavailable with four nodes alive",
+        1.0,
+        _check_unavailable_without_master,
+    ),
+    Expectation(
+        "kill-master",
+        "primary",
+        "is unavailable with four nodes alive",
+        1.0,
+        _check_unavailable_without_master,
+    ),
+)
+
+KEPT_PROMISES: Final = tuple(
+    Expectation(schedule, architecture, "meets its guarantees", 1.0, result_violations)
+    for architecture in sorted(SAFE_ARCHITECTURES)
+    for schedule in SCHEDULES
+    if schedule != "split-2-3"
+)
+"""Expectations that the safe architectures keep their guarantees under all the other schedules."""

@@ -1,0 +1,1 @@
+"""Broadcast among many peers that each know only a few others."""

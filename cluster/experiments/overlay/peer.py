@@ -1,0 +1,111 @@
+"""Broadcast among many peers that each know only a few others: HyParView, Plumtree and causal
+order.
+
+The protocols are state machines that take messages and timers, and return messages to send and
+timers to set:
+
+- `PartialView` maintains a few active links, and a passive view of replacements (HyParView).
+- `Plumtree` pushes a broadcast along a spanning tree of these links, and requests missing
+  broadcasts.
+- `Flooding` sends a broadcast over every link, for comparison.
+- `CausalOrder` delays a broadcast until everything that its author had read has been delivered.
+
+`OverlayPeer` combines the view, the tree and flooding for one peer.
+`cluster.experiments.overlay.simulation` simulates many peers.
+
+Cluster nodes don't use these protocols. They know all members, because the ring, quorums and rooms
+require that. Full membership is simpler for the intended size of tens of nodes, and
+`cluster.streams.topics` computes its broadcast tree from it.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+from cluster.config import TreeConfig, ViewConfig
+from cluster.experiments.overlay.broadcast import Flooding, Plumtree
+from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
+from cluster.experiments.overlay.messages import (
+    BroadcastMessage,
+    Dot,
+    EagerPush,
+    FloodCopy,
+    Graft,
+    IHave,
+    LinkDown,
+    LinkUp,
+    OverlayEffect,
+    OverlayMessage,
+    OverlayTimer,
+    PeerId,
+    Prune,
+    ViewEffect,
+)
+
+# --- HyParView messages (cluster nodes never send these) -------------------------------------------
+
+
+# --- Plumtree and flooding messages -----------------------------------------------------------------
+
+
+# --- effects that the state machines return -------------------------------------------------------
+TIMERS: Final = frozenset((SHUFFLE, PROMOTE))
+
+
+class OverlayPeer:
+    """One peer of the overlay. It routes messages and timers to its view, tree and flooding
+    components.
+    """
+
+    def __init__(
+        self, name: PeerId, view_config: ViewConfig, tree_config: TreeConfig, rng: Random
+    ) -> None:
+        self.name = name
+        self.view = PartialView(name, view_config, rng)
+        self.tree = Plumtree(name, tree_config)
+        self._flood = Flooding(name, tree_config)
+
+    def start(self, contacts: tuple[PeerId, ...], now: int) -> list[OverlayEffect]:
+        """Start the peer, and join the overlay through one of the contacts."""
+        return self._apply_view_effects(self.view.start(contacts, now), now)
+
+    def next_dot(self) -> Dot:
+        """Return the identifier for this peer's next tree broadcast."""
+        return self.tree.next_dot()
+
+    def publish(self, broadcast: BroadcastMessage, now: int) -> list[OverlayEffect]:
+        """Send a broadcast along the tree."""
+        return list[OverlayEffect](self.tree.publish(broadcast, now))
+
+    def flood(self, broadcast: BroadcastMessage) -> list[OverlayEffect]:
+        """Send a broadcast over every link."""
+        return list[OverlayEffect](self._flood.publish(broadcast, list(self.view.active)))
+
+    def receive(self, message: OverlayMessage, sender: PeerId, now: int) -> list[OverlayEffect]:
+        if isinstance(message, EagerPush | IHave | Graft | Prune):
+            return list[OverlayEffect](self.tree.receive(message, sender, now))
+        if isinstance(message, FloodCopy):
+            return list[OverlayEffect](self._flood.receive(message, sender, list(self.view.active)))
+        return self._apply_view_effects(self.view.receive(message, sender, now), now)
+
+    def lost(self, peer: PeerId, now: int) -> list[OverlayEffect]:
+        return self._apply_view_effects(self.view.lost(peer, now), now)
+
+    def wake(self, timer: OverlayTimer, now: int) -> list[OverlayEffect]:
+        if timer in (SHUFFLE, PROMOTE):
+            return self._apply_view_effects(self.view.wake((timer[0], None), now), now)
+        return list[OverlayEffect](self.tree.wake(timer, now))
+
+    def _apply_view_effects(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
+        """Update the broadcast tree after this peer's neighbours have changed. Return the given
+        effects, together with the effects that the update produced.
+        """
+        combined: list[OverlayEffect] = []
+        for effect in effects:
+            combined.append(effect)
+            if isinstance(effect, LinkUp):
+                combined += self.tree.linked(effect.peer, now)
+            elif isinstance(effect, LinkDown):
+                self.tree.unlinked(effect.peer)
+        return combined

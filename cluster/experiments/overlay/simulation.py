@@ -1,0 +1,214 @@
+"""A simulation of a thousand overlay peers that measures the cost and reliability of broadcasts.
+
+`OverlayWorld` is lighter than `cluster.sim.simulator`, which simulates complete nodes with disks and
+clocks. It has only an event queue, links with delay and jitter, and peer failures.
+
+`BroadcastRecorder` records when each peer received a broadcast, and from which peer
+(`BroadcastTrace`). `QuestionRound` has peers answer each other's questions, and counts the answers
+that are read before their question. `run_overlay` runs all of this in one simulation, so the talk
+shows the same data that the `full-mesh` pair checks.
+
+The results depend only on the seed, because all randomness comes from named streams and peers are
+named in order of creation.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import MS, SECOND, TreeConfig
+from cluster.experiments.overlay.broadcast import Flooding
+from cluster.experiments.overlay.messages import (
+    BroadcastMessage,
+    DeliverBroadcast,
+    Dot,
+    FloodCopy,
+    PeerId,
+    SendToPeer,
+)
+from cluster.experiments.overlay.questions import QuestionRound, ReadingOrder
+from cluster.experiments.overlay.traces import BroadcastRecorder, BroadcastTrace
+from cluster.experiments.overlay.world import EVEN_DELAYS, REORDERING, OverlayWorld
+from cluster.experiments.pairs.model import PairRun
+
+PEERS: Final = 1_000
+SETTLE_US: Final = 30 * SECOND
+"""Microseconds to run after all peers have joined, which allows three shuffles per peer."""
+BROADCAST_US: Final = 2_500 * MS
+"""Microseconds to run after each broadcast, so that it and its announcements can spread."""
+WARM_UP_BROADCASTS: Final = 4
+"""Number of warm-up broadcasts that form the tree before measurements start. One comes from the
+measured source.
+"""
+MEASURED_BROADCASTS: Final = 8
+KILLED: Final = 0.3
+REPAIR_US: Final = 15 * SECOND
+"""Microseconds allowed for repair, which covers one shuffle and three promotion checks per peer."""
+POLL_INTERVAL_US: Final = 100 * MS
+
+
+class FullMeshBroadcast(Struct, frozen=True):
+    links: int
+    links_each: int
+    sent_by_author: int
+    reached: int
+    """Number of peers that received the broadcast, including its author."""
+
+
+class OverlayRun(Struct, frozen=True):
+    """All measurements from one run of the overlay experiment."""
+
+    mesh: FullMeshBroadcast
+    links: int
+    most_links: int
+    """Largest number of links at any one peer."""
+    flood: BroadcastTrace
+    calm: BroadcastTrace
+    """Trace of a tree broadcast without failures."""
+    disaster: BroadcastTrace
+    """Trace of the broadcast that was published at the moment when the peers were killed."""
+    after: BroadcastTrace
+    """Trace of a broadcast along the repaired tree."""
+    judged: tuple[BroadcastTrace, ...]
+    """Traces of the measured broadcasts before the failures."""
+    repaired: tuple[BroadcastTrace, ...]
+    """Traces of the measured broadcasts after the repair."""
+    repair_us: int
+    """Microseconds from the failures until the overlay was connected and had no links to dead
+    peers.
+    """
+    by_arrival: ReadingOrder
+    by_cause: ReadingOrder
+
+
+def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
+    """Run the overlay experiment, which measures a full mesh, flooding, tree broadcast, recovery
+    from failures and causal ordering.
+    """
+    note = run.note
+    mesh = _measure_full_mesh(peers)
+    note("wrong", 0, f"a full mesh of {peers:,} peers has {mesh.links:,} links")
+    note("wrong", 0, f"one broadcast costs its sender {mesh.sent_by_author} messages")
+    world = OverlayWorld(run.seed)
+    recorder = BroadcastRecorder(world)
+    rng = world.random.stream("authors")
+    source = PeerId("p0000")
+
+    world.grow(peers)
+    note("right", world.now, f"{peers:,} peers have joined, one every 5 ms")
+    world.run(SETTLE_US)
+    links = len(world.links())
+    most_links = max(len(peer.view.active) for peer in world.peers.values())
+    note("right", world.now, f"the overlay has {links:,} links, at most {most_links} per peer")
+
+    recorder.begin()
+    note("wrong", world.now, "one broadcast floods every link of the overlay")
+    world.flood(source, 1)
+    world.run(BROADCAST_US)
+    flood = recorder.finish("Flooding every link")
+
+    for author in (source, *rng.sample(list(world.peers), WARM_UP_BROADCASTS - 1)):
+        world.publish(author)
+        world.run(BROADCAST_US)
+    measured = [_trace_broadcast(world, recorder, source, "Broadcast tree")]
+    measured += [
+        _trace_broadcast(world, recorder, author, "Broadcast tree")
+        for author in rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)
+    ]
+    note(
+        "right",
+        world.now,
+        f"{WARM_UP_BROADCASTS} broadcasts form a tree, and {MEASURED_BROADCASTS} more are measured",
+    )
+
+    # Keep the source alive, so that the same peer can broadcast before and after the failures.
+    victims = rng.sample([n for n in world.peers if n != source], round(KILLED * peers))
+    recorder.begin()
+    world.kill(victims)
+    killed_at = world.now
+    note("right", world.now, f"{len(victims)} peers fail just as a broadcast starts")
+    world.publish(source)
+    repair_us = 0
+    while world.now < killed_at + REPAIR_US:
+        world.run(POLL_INTERVAL_US)
+        if not repair_us and not world.count_one_sided_links() and world.count_components() == 1:
+            repair_us = world.now - killed_at
+            note("right", world.now, "the overlay is connected and has no links to failed peers")
+    disaster = recorder.finish(f"{len(victims)} peers fail at the start", like=measured[0])
+
+    authors = [source, *rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)]
+    repaired = [_trace_broadcast(world, recorder, author, "After the repair") for author in authors]
+    after_repair = _trace_broadcast(world, recorder, source, "After the repair")
+    note(
+        "right",
+        world.now,
+        f"{MEASURED_BROADCASTS} more broadcasts from different peers are measured",
+    )
+
+    world.air = REORDERING
+    by_arrival = QuestionRound(world, ordered=False).play()
+    note(
+        "wrong",
+        world.now,
+        "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)",
+    )
+    by_cause = QuestionRound(world, ordered=True).play()
+    note(
+        "right",
+        world.now,
+        "messages are delivered in causal order over the same links",
+    )
+    world.air = EVEN_DELAYS
+    return OverlayRun(
+        mesh=mesh,
+        links=links,
+        most_links=most_links,
+        flood=flood,
+        calm=measured[0],
+        disaster=disaster,
+        after=after_repair,
+        judged=tuple(measured),
+        repaired=tuple(repaired),
+        repair_us=repair_us,
+        by_arrival=by_arrival,
+        by_cause=by_cause,
+    )
+
+
+def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
+    """Run the overlay experiment, and return traces of how four broadcasts spread. The first
+    broadcast uses flooding. The others use the broadcast tree before, during and after the failure
+    of many peers.
+    """
+    result = run_overlay(PairRun(seed), peers)
+    return result.flood, result.calm, result.disaster, result.after
+
+
+def _trace_broadcast(
+    world: OverlayWorld, recorder: BroadcastRecorder, author: PeerId, title: str
+) -> BroadcastTrace:
+    recorder.begin()
+    world.publish(author)
+    world.run(BROADCAST_US)
+    return recorder.finish(title)
+
+
+def _measure_full_mesh(peers: int) -> FullMeshBroadcast:
+    """Measure one broadcast in a full mesh of `peers` peers."""
+    names = [PeerId(f"p{number:04}") for number in range(peers)]
+    floods = {name: Flooding(name, TreeConfig(), relays=False) for name in names}
+    author, *others = names
+    links = sum(len(names) - 1 for _ in names) // 2
+    effects = floods[author].publish(BroadcastMessage(Dot(author, 1)), others)
+    copies = [
+        (effect.to, effect.message)
+        for effect in effects
+        if isinstance(effect, SendToPeer) and isinstance(effect.message, FloodCopy)
+    ]
+    reached = sum(isinstance(effect, DeliverBroadcast) for effect in effects)
+    for to, copy in copies:
+        peer_effects = floods[to].receive(copy, author, [name for name in names if name != to])
+        reached += sum(isinstance(effect, DeliverBroadcast) for effect in peer_effects)
+    return FullMeshBroadcast(links, len(others), len(copies), reached)

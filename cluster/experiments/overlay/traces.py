@@ -1,0 +1,174 @@
+"""Traces of a broadcast: when each peer received it, and from which peer."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+
+from msgspec import Struct
+
+from cluster.experiments.overlay.messages import (
+    DeliverBroadcast,
+    Dot,
+    DuplicateBroadcast,
+    PeerId,
+)
+from cluster.experiments.overlay.world import OverlayWorld
+
+NEVER = -1
+NOBODY = -1
+
+
+class BroadcastTrace(Struct, frozen=True):
+    """The path of one broadcast: when each peer received it, and from which peer.
+
+    Peers are numbered in order of creation. `reached`, `parent` and `tree` are indexed by peer,
+    including dead peers. Times are in microseconds since the broadcast was published.
+    """
+
+    title: str
+    source: int
+    reached: tuple[int, ...]
+    """Time at which each peer received the broadcast, or `NEVER`."""
+    parent: tuple[int, ...]
+    """Peer from which each peer received the broadcast, or `NOBODY` for the source and unreached
+    peers.
+    """
+    tree: tuple[int, ...]
+    """Parent of each peer in the diagram's layout. It can come from an earlier trace, so that the
+    peers keep their positions.
+    """
+    mended: tuple[int, ...]
+    """Peers that received the broadcast over a link that was not in the tree when it was published.
+    """
+    dead: tuple[int, ...]
+    again: tuple[int, ...]
+    """Arrival times of the duplicate copies."""
+    links: int
+    """Number of links between live peers when the recording started."""
+    among: int
+    """Number of live peers when the recording started."""
+    most_sent: int
+    """Number of copies that the busiest peer sent."""
+
+    @property
+    def living(self) -> int:
+        """Number of live peers, including the source."""
+        return len(self.reached) - len(self.dead)
+
+    @property
+    def lasts_us(self) -> int:
+        """Microseconds until the last peer received the broadcast."""
+        return max(self.reached)
+
+    @property
+    def ends_us(self) -> int:
+        """Microseconds until the last copy arrived, including duplicates."""
+        return max(self.lasts_us, self.again[-1] if self.again else 0)
+
+    def reached_by(self, at_us: int) -> int:
+        """Return the number of peers that have received the broadcast by time `at_us`."""
+        return sum(0 <= at <= at_us for at in self.reached)
+
+    def duplicates_by(self, at_us: int) -> int:
+        """Return the number of duplicate copies that have arrived by time `at_us`."""
+        return bisect_right(self.again, at_us)
+
+    @property
+    def deliveries(self) -> int:
+        """Number of peers that received the broadcast, excluding the source."""
+        return self.reached_by(self.lasts_us) - 1
+
+    def hops(self) -> tuple[int, ...]:
+        """Return the number of hops that the broadcast took to each peer, or `NEVER` if it didn't
+        arrive.
+        """
+        return depths(self.parent, self.source)
+
+
+def depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
+    """Return each peer's depth in the tree that `parent` describes, where `source` is the root. A
+    peer that isn't connected to the root has the depth `NEVER`.
+    """
+    distances: list[int] = [NEVER] * len(parent)
+    distances[source] = 0
+    for peer in range(len(parent)):
+        path: list[int] = []
+        current = peer
+        while (
+            distances[current] == NEVER and parent[current] != NOBODY and len(path) <= len(parent)
+        ):
+            path.append(current)
+            current = parent[current]
+        if distances[current] != NEVER:
+            for steps, ancestor in enumerate(reversed(path), 1):
+                distances[ancestor] = distances[current] + steps
+    return tuple(distances)
+
+
+class BroadcastRecorder:
+    """A recorder that builds a `BroadcastTrace` for one broadcast at a time."""
+
+    def __init__(self, world: OverlayWorld) -> None:
+        self._world = world
+        self._dot: Dot | None = None
+        self._began = 0
+        self._reached: dict[PeerId, tuple[int, PeerId]] = {}
+        self._duplicate_times: list[int] = []
+        self._eager: dict[PeerId, frozenset[PeerId]] = {}
+        self._links = self._live_count = 0
+        world.watchers.append(self._on_delivery)
+
+    def begin(self) -> None:
+        """Start recording the next broadcast that any peer delivers."""
+        world = self._world
+        self._dot = None
+        self._began = world.now
+        self._reached = {}
+        self._duplicate_times = []
+        self._eager = {n: frozenset(p.tree.eager) for n, p in world.peers.items()}
+        self._links, self._live_count = len(world.links()), len(world.peers)
+        world.sent_by.clear()
+
+    def finish(self, title: str, like: BroadcastTrace | None = None) -> BroadcastTrace:
+        """Stop recording, and return a trace of how the broadcast spread. If another trace is
+        passed as `like`, the new trace reuses its diagram layout.
+        """
+        names = sorted([*self._world.peers, *self._world.dead])
+        numbers = {name: number for number, name in enumerate(names)}
+        reached = [NEVER] * len(names)
+        parent = [NOBODY] * len(names)
+        repaired_peers: list[int] = []
+        source = 0
+        for name, (at, sender) in self._reached.items():
+            number = numbers[name]
+            reached[number] = at
+            if sender == name:
+                source = number
+                continue
+            parent[number] = numbers[sender]
+            if name not in self._eager.get(sender, ()):
+                repaired_peers.append(number)
+        return BroadcastTrace(
+            title=title,
+            source=source,
+            reached=tuple(reached),
+            parent=tuple(parent),
+            tree=like.tree if like is not None else tuple(parent),
+            mended=tuple(sorted(repaired_peers)),
+            dead=tuple(numbers[name] for name in sorted(self._world.dead)),
+            again=tuple(self._duplicate_times),
+            links=self._links,
+            among=self._live_count,
+            most_sent=max(self._world.sent_by.values(), default=0),
+        )
+
+    def _on_delivery(
+        self, now: int, peer: PeerId, effect: DeliverBroadcast | DuplicateBroadcast
+    ) -> None:
+        if isinstance(effect, DeliverBroadcast):
+            if self._dot is None:
+                self._dot = effect.broadcast.dot
+            if effect.broadcast.dot == self._dot:
+                self._reached[peer] = (now - self._began, effect.sender)
+        elif effect.dot == self._dot:
+            self._duplicate_times.append(now - self._began)

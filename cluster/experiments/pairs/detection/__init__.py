@@ -1,0 +1,1 @@
+"""Pairs about failure detection: suspicion, indirect probes, crash detection and probe load."""

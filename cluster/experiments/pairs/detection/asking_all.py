@@ -1,0 +1,180 @@
+"""Pair 17."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.experiments.pairs.harness import QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    Way,
+    check,
+)
+from cluster.membership.members import NodeId
+from cluster.messages import Packet, Ping
+from cluster.sim.simulator import Host
+
+FEW: Final = 8
+MANY: Final = 16
+COUNTED_US: Final = 30 * SECOND
+CALM_US: Final = 5 * SECOND
+"""Microseconds to wait before counting, so that gossip and anti-entropy from startup have finished.
+"""
+FOUND_WITHIN_US: Final = 30 * SECOND
+"""Timeout in microseconds for detecting the final failure, which is far longer than it normally
+takes.
+"""
+PERIOD_US: Final = QUIET.membership.probe_period_us
+NEVER_US: Final = 100_000 * SECOND
+NO_PROBES: Final = replace(
+    QUIET, membership=replace(QUIET.membership, probe_period_us=NEVER_US, health_max=0)
+)
+"""Configuration that disables the nodes' own probes, because the all-to-all pings replace them."""
+FIRST_NUMBER: Final = 1_000_000
+"""Initial sequence number of the all-to-all pings, chosen not to collide with a node's own numbers.
+"""
+
+
+class ProbeLoad(Struct):
+    """Numbers of messages and pings that all nodes received during the measurement."""
+
+    nodes: int
+    messages: int = 0
+    pings: int = 0
+
+    @property
+    def each(self) -> float:
+        """Average number of messages that one node received per second."""
+        return self.messages * SECOND / COUNTED_US / self.nodes
+
+
+def run_asking_all(run: PairRun) -> PairOutcome:
+    """Compare the network load of two failure detectors, in clusters of 8 and 16 nodes. In the
+    first, every node pings all others in each period. In the second (SWIM), every node pings only
+    one.
+    """
+    mesh = [_measure_load(run, "wrong", nodes)[1] for nodes in (FEW, MANY)]
+    few = _measure_load(run, "right", FEW)[1]
+    cluster, many = _measure_load(run, "right", MANY)
+    swim = [few, many]
+    detected_by = _unplug_last(cluster)
+    return PairOutcome(
+        wrong=_load_figures(*mesh),
+        right=_load_figures(*swim),
+        claims=(
+            check(
+                "all-to-all: doubling the cluster doubles the load per node",
+                (_growth(*mesh), ">=", 2, "times as many"),
+                of=(sum(load.messages for load in mesh), "messages"),
+            ),
+            check(
+                "SWIM: doubling the cluster barely changes the load per node",
+                (_growth(*swim), "<=", 1.3, "times as many"),
+                of=(sum(load.messages for load in swim), "messages"),
+            ),
+            check(
+                "SWIM: all other nodes detect a host that loses power",
+                (detected_by, "==", MANY - 1, "nodes mark it as dead"),
+                of=(MANY - 1, "other nodes"),
+            ),
+        ),
+    )
+
+
+def _growth(few: ProbeLoad, many: ProbeLoad) -> float:
+    return round(many.each / few.each, 2) if few.messages else 0.0
+
+
+def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
+    return (
+        Figure(
+            f"load per node with {FEW} nodes",
+            round(few.each, 1),
+            "messages/s",
+            code="small-cluster-rate",
+        ),
+        Figure(
+            f"load per node with {MANY} nodes",
+            round(many.each, 1),
+            "messages/s",
+            code="large-cluster-rate",
+        ),
+        Figure("growth in load per node", _growth(few, many), "times as many", code="growth"),
+        Figure(
+            f"total pings with {MANY} nodes",
+            round(many.pings * SECOND / COUNTED_US),
+            "pings/s",
+            code="total-pings",
+        ),
+    )
+
+
+def _measure_load(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, ProbeLoad]:
+    cluster = PairCluster(run, way, nodes, NO_PROBES if way == "wrong" else QUIET)
+    load = ProbeLoad(nodes)
+    targets = "one random member"
+    if way == "wrong":
+        targets = f"all {nodes - 1} other nodes"
+        _ping_all(cluster)
+    cluster.run(CALM_US)
+    cluster.note(f"each node pings {targets} every {PERIOD_US / SECOND:g} s")
+
+    def receive(_host: Host, packet: Packet) -> None:
+        load.messages += 1
+        load.pings += isinstance(packet.body, Ping)
+
+    cluster.world.packet_watchers.append(receive)
+    cluster.run(COUNTED_US)
+    cluster.world.packet_watchers.remove(receive)
+    cluster.note(f"each node receives {load.each:.1f} messages/s")
+    return cluster, load
+
+
+def _ping_all(cluster: PairCluster) -> None:
+    """Make every node ping all other nodes once per probe period."""
+    world, names = cluster.world, tuple(cluster.expected)
+    ping_number = FIRST_NUMBER
+
+    def ping(name: str) -> None:
+        nonlocal ping_number
+        world.after(PERIOD_US, lambda: ping(name))
+        for other in names:
+            if other != name:
+                ping_number += 1
+                world.send_as(name, other, Ping(ping_number, NodeId(other)))
+
+    for index, name in enumerate(names):
+        # Stagger the pings over the period, as if the nodes had started at different times.
+        world.after(PERIOD_US * index // len(names), lambda name=name: ping(name))
+
+
+def _unplug_last(cluster: PairCluster) -> int:
+    """Cut the power of the last node, and return the number of nodes that detect the failure."""
+    beliefs = ObservedBeliefs(cluster.world)
+    lost = NodeId(cluster.expected[-1])
+    cluster.kill(lost, silent=True)
+    cluster.note(f"the host of {lost} loses power")
+    others = len(cluster.expected)
+    elapsed_us = cluster.wait(
+        lambda: len(beliefs.dead_at(lost)) >= others,
+        FOUND_WITHIN_US,
+        "all nodes detect the failure",
+    )
+    cluster.note(f"all {others} other nodes detect the failure within {elapsed_us / SECOND:.1f} s")
+    return len(beliefs.dead_at(lost))
+
+
+ASKING_ALL: Final = Pair(
+    "asking-all",
+    17,
+    "Don't make every node ping every other node.",
+    "Do ping one random node, and piggyback the gossip.",
+    run_asking_all,
+)

@@ -1,0 +1,200 @@
+"""Pair 3."""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND, Config
+from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    Quoted,
+    Way,
+    check,
+    in_seconds,
+)
+from cluster.membership.members import NodeId
+
+SILENT: Final = NodeId("n3")
+KILL: Final = "killed"
+SILENCES: Final[dict[str, str]] = {
+    KILL: f"{SILENT} is killed (kill -9)",
+    "stopped": f"{SILENT} is paused (SIGSTOP)",
+    "cut off": f"{SILENT} is partitioned from all other nodes",
+    "unplugged": f"the host of {SILENT} loses power",
+}
+SILENCE_CODES: Final = dict(zip(SILENCES, ("kill", "pause", "cut", "power-loss"), strict=True))
+"""The stable code for each key of `SILENCES`."""
+_FAILURE_LABELS: Final = dict(
+    zip(SILENCES, ("a crash", "a pause", "a partition", "a power loss"), strict=True)
+)
+CRASH_DETECTION_US: Final = 3 * SECOND // 2
+"""Deadline in microseconds for all nodes to detect a killed process.
+
+It covers one probe period (0.3 s), the suspicion after a refused connection (up to 0.6 s), one
+gossip round, and one more probe as a margin.
+"""
+UNRESPONSIVE_DETECTION_US: Final = 5 * SECOND
+"""Deadline in microseconds for all nodes to detect an unresponsive process. It covers one round of
+probes and a confirmed suspicion.
+"""
+KNOWN_WITHIN_US: Final = 30 * SECOND
+UNIFORM_TIMEOUT: Final = replace(
+    QUIET,
+    membership=replace(
+        QUIET.membership,
+        crash_suspicion_us=QUIET.membership.suspicion_min_us,
+        crash_confirmed_us=0,
+    ),
+)
+ERLANG: Final = Quoted(
+    "Erlang's default for an unresponsive node",
+    "45 to 75 s",
+    "Erlang's net_ticktime 60 s, net_tickintensity 4; a closed socket is detected immediately",
+)
+
+
+class DetectionTime(Struct):
+    """The time that it took to detect a node's failure, in microseconds. It is measured for both
+    the first and the last node that marked the failed node as dead.
+    """
+
+    first_us: int
+    last_us: int
+
+
+def run_death_alike(run: PairRun) -> PairOutcome:
+    """Measure how quickly the cluster detects four kinds of node failure. The first run uses the
+    same timeout for every kind. The second run detects crashed processes sooner.
+    """
+    uniform = _detect_all(run, "wrong", UNIFORM_TIMEOUT)
+    adaptive = _detect_all(run, "right", QUIET)
+    silent = [time for kind, time in adaptive.items() if kind != KILL]
+    suspicion_s = in_seconds(QUIET.membership.suspicion_min_us)
+    survivors = (NODES - 1, "survivors")
+    verdicts = ((NODES - 1) * len(silent), "detections")
+    return PairOutcome(
+        wrong=_detection_figures(uniform),
+        right=_detection_figures(adaptive),
+        claims=(
+            check(
+                "one timeout: detecting a crash takes the full suspicion period",
+                (in_seconds(uniform[KILL].first_us), ">=", suspicion_s, "s to the first detection"),
+                of=survivors,
+            ),
+            check(
+                "refused connection: all nodes detect a crash quickly",
+                (
+                    in_seconds(adaptive[KILL].last_us),
+                    "<=",
+                    in_seconds(CRASH_DETECTION_US),
+                    "s to the last detection",
+                ),
+                of=survivors,
+            ),
+            check(
+                "pause, partition, power loss: the full suspicion period applies",
+                (
+                    in_seconds(min(time.first_us for time in silent)),
+                    ">=",
+                    suspicion_s,
+                    "s to the first detection",
+                ),
+                of=verdicts,
+            ),
+            check(
+                "pause, partition, power loss: detection takes equally long",
+                (
+                    _spread_us(silent) // MS,
+                    "<=",
+                    QUIET.membership.gossip_period_us // MS,
+                    "ms difference",
+                ),
+                of=verdicts,
+            ),
+            check(
+                "pause, partition, power loss: all nodes detect the failure",
+                (
+                    in_seconds(max(time.last_us for time in silent)),
+                    "<=",
+                    in_seconds(UNRESPONSIVE_DETECTION_US),
+                    "s to the last detection",
+                ),
+                of=verdicts,
+            ),
+        ),
+        quoted=(ERLANG,),
+    )
+
+
+def _spread_us(times: list[DetectionTime]) -> int:
+    """Return the largest difference in detection time between the given kinds of failure."""
+    firsts, lasts = [time.first_us for time in times], [time.last_us for time in times]
+    return max(max(firsts) - min(firsts), max(lasts) - min(lasts))
+
+
+def _detection_figures(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
+    return tuple(
+        Figure(
+            f"time to detect {_FAILURE_LABELS[kind]}",
+            in_seconds(time.last_us),
+            "s",
+            code=f"detection-{SILENCE_CODES[kind]}",
+        )
+        for kind, time in times.items()
+    )
+
+
+def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTime]:
+    rng = Random(f"{run.seed}/death alike")  # verbatim
+    phase = rng.randrange(config.membership.probe_period_us)
+    times: dict[str, DetectionTime] = {}
+    for kind, text in SILENCES.items():
+        cluster = PairCluster(run, way, NODES, config)
+        cluster.run(SECOND + phase)
+        beliefs = ObservedBeliefs(cluster.world)
+        fault_at = cluster.world.now
+        cluster.expected.remove(SILENT)
+        _inject_failure(kind, cluster)
+        cluster.note(text)
+        cluster.wait(
+            lambda b=beliefs: len(b.dead_at(SILENT)) >= NODES - 1,
+            KNOWN_WITHIN_US,
+            f"all other nodes mark {SILENT} as dead",
+        )
+        detected_at = beliefs.dead_at(SILENT)
+        time = times[kind] = DetectionTime(min(detected_at) - fault_at, max(detected_at) - fault_at)
+        cluster.note(
+            f"the first node marks {SILENT} as dead after {in_seconds(time.first_us):g} s, "
+            f"the last after {in_seconds(time.last_us):g} s"
+        )
+    return times
+
+
+def _inject_failure(kind: str, cluster: PairCluster) -> None:
+    world = cluster.world
+    match SILENCE_CODES[kind]:
+        case "pause":
+            world.pause(SILENT)
+        case "cut":
+            world.network.partition((SILENT,), tuple(map(NodeId, cluster.expected)))
+        case "power-loss":
+            world.kill(SILENT, silent=True)
+        case _:
+            world.kill(SILENT)
+
+
+DEATH_ALIKE: Final = Pair(
+    "death-alike",
+    3,
+    "Don't use one timeout for every kind of failure.",
+    "Do use a shorter timeout after a refused connection.",
+    run_death_alike,
+)

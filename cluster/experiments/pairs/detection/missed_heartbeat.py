@@ -1,0 +1,240 @@
+"""Do/don't pairs about failure detection: suspicion, indirect probes, crash detection and probe
+load.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.effects import Persist, PutRecord
+from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    check,
+    in_seconds,
+)
+from cluster.membership.members import NodeId
+from cluster.messages import PutRequest
+from cluster.sim.simulator import Host
+
+# --- pair 1: a process is paused for two seconds, with and without a suspicion period -------------
+#
+# In the wrong variant, a node that doesn't respond within one probe period (300 ms) is marked as
+# dead and removed from the ring. In the right variant, which is the demo's configuration, a suspect
+# has a few seconds to refute the suspicion with a higher incarnation, and keeps its partitions.
+#
+# Both variants use indirect probes, which don't help because a paused process responds to no node.
+# A replica counts as moved when it is written to a disk that didn't have it before.
+
+STOPPED: Final = NodeId("n3")
+KEYS: Final = 1_000
+PAUSE_US: Final = 2 * SECOND
+AFTER_US: Final = 5 * SECOND
+"""Microseconds to keep observing after the pause, so that all earlier suspicions have ended."""
+HEARTBEAT: Final = replace(
+    QUIET,
+    membership=replace(
+        QUIET.membership,
+        suspicion="fixed",
+        suspicion_min_us=0,
+        suspicion_max_us=0,
+        crash_suspicion_us=0,
+        evict_after_us=0,
+    ),
+)
+"""Configuration in which one missed probe marks a node as dead and removes it from the ring."""
+
+
+class PauseResult(Struct):
+    suspected_by: int
+    dead_at: int
+    """Number of nodes that marked the paused node as dead."""
+    dead_after_us: int
+    """Microseconds from the pause until a node first marked it as dead, or 0 if no node did."""
+    incarnations: int
+    """Increase in the paused node's incarnation number."""
+    ring_changes: int
+    moved: int
+    """Number of replicas written to disks that didn't store the key before."""
+    copies: int
+    """Total number of replicas before the pause."""
+
+
+def run_missed_heartbeat(run: PairRun) -> PairOutcome:
+    """Run an experiment in which a node pauses for two seconds. It compares two failure detectors:
+    one uses a plain timeout, and the other first marks the node as suspect.
+    """
+    timeout = _measure_pause(PairCluster(run, "wrong", NODES, HEARTBEAT), run.seed)
+    suspicion = _measure_pause(PairCluster(run, "right", NODES), run.seed)
+    others = (NODES - 1, "other nodes")
+    return PairOutcome(
+        wrong=(
+            *_pause_figures(timeout),
+            Figure(
+                "time until it is first declared dead",
+                in_seconds(timeout.dead_after_us),
+                "s",
+                code="false-death-time",
+            ),
+        ),
+        right=_pause_figures(suspicion),
+        claims=(
+            check(
+                "timeout only: the paused node is declared dead",
+                (timeout.dead_at, ">=", 1, "nodes declare it dead"),
+                of=others,
+            ),
+            check(
+                "timeout only: its replicas are moved unnecessarily",
+                (timeout.moved, ">", 0, "replicas moved"),
+                of=(timeout.copies, "replicas"),
+            ),
+            check(
+                "with suspicion: the paused node is suspected",
+                (suspicion.suspected_by, ">=", 1, "nodes suspect it"),
+                of=others,
+            ),
+            check(
+                "with suspicion: no node declares the paused node dead",
+                (suspicion.dead_at, "==", 0, "nodes declare it dead"),
+                of=others,
+            ),
+            check(
+                "with suspicion: the node refutes by incrementing its incarnation",
+                (suspicion.incarnations, "==", 1, "increment"),
+                of=(suspicion.suspected_by, "nodes suspected it"),
+            ),
+            check(
+                "with suspicion: no replica moves",
+                (suspicion.moved, "==", 0, "replicas moved"),
+                of=(suspicion.copies, "replicas"),
+            ),
+        ),
+    )
+
+
+def _pause_figures(result: PauseResult) -> tuple[Figure, ...]:
+    return (
+        Figure(
+            "nodes that declare the paused node dead",
+            result.dead_at,
+            "nodes",
+            code="false-deaths",
+        ),
+        Figure("replicas moved", result.moved, f"of {result.copies:,}", code="replicas-moved"),
+        Figure(
+            "nodes that suspect the paused node",
+            result.suspected_by,
+            "nodes",
+            code="suspecting-nodes",
+        ),
+        Figure(
+            "ring changes on all nodes",
+            result.ring_changes,
+            "times",
+            code="ring-changes",
+        ),
+    )
+
+
+def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
+    world = cluster.world
+    keys = [b"k%d" % number for number in range(KEYS)]
+    cluster.write((f"n{i % NODES + 1}", PutRequest(key, b"v")) for i, key in enumerate(keys))
+    probe_period_us = world.config.membership.probe_period_us
+    cluster.run(SECOND + Random(f"{seed}/pause").randrange(probe_period_us))
+    disks = {
+        host.name: {key for _, key in host.disk.record_keys()} for host in world.hosts.values()
+    }
+    copies, moved = sum(map(len, disks.values())), 0
+    cluster.note(f"{KEYS:,} keys are stored as {copies:,} replicas")
+
+    def write(host: Host, persist: Persist) -> None:
+        nonlocal moved
+        for disk_write in persist.writes:
+            if isinstance(disk_write, PutRecord) and disk_write.key not in disks[host.name]:
+                disks[host.name].add(disk_write.key)
+                moved += 1
+
+    world.persist_watchers.append(write)
+    beliefs = ObservedBeliefs(world)
+    before = cluster.node(STOPPED).members.own.incarnation
+    stopped_at = world.now
+    world.pause(STOPPED)
+    cluster.note(f"{STOPPED} is paused")
+    cluster.run(PAUSE_US)
+    if dead := beliefs.dead_at(STOPPED):
+        cluster.note(f"{len(dead)} of {NODES - 1} nodes have declared {STOPPED} dead")
+    else:
+        suspects = beliefs.suspected_by(STOPPED)
+        cluster.note(
+            f"{suspects} of {NODES - 1} nodes suspect {STOPPED}; no node has declared it dead"
+        )
+    world.resume(STOPPED)
+    cluster.note(f"{STOPPED} resumes after {PAUSE_US / SECOND:g} s")
+    cluster.run(AFTER_US)
+    cluster.settle()
+    cluster.note(f"all nodes see {STOPPED} as alive; {moved} replicas have moved")
+    dead = beliefs.dead_at(STOPPED)
+    return PauseResult(
+        suspected_by=beliefs.suspected_by(STOPPED),
+        dead_at=len(dead),
+        dead_after_us=min(dead) - stopped_at if dead else 0,
+        incarnations=cluster.node(STOPPED).members.own.incarnation - before,
+        ring_changes=beliefs.ring_changes,
+        moved=moved,
+        copies=copies,
+    )
+
+
+MISSED_HEARTBEAT: Final = Pair(
+    "missed-heartbeat",
+    1,
+    "Don't declare a node dead after one missed heartbeat.",
+    "Do mark it as suspect, and give it time to refute.",
+    run_missed_heartbeat,
+)
+
+
+# --- pair 2: a broken link between n1 and n2, with and without indirect probes --------------------
+#
+# The wrong variant uses only direct probes, and marks a node as dead after one missed probe. An
+# intermediate variant adds a suspicion period, so the suspect refutes repeatedly while the link
+# stays broken. The right variant asks three other nodes to probe the target (SWIM's ping-req), and
+# raises no suspicion at all.
+#
+# Acks are counted on arrival. An ack is direct if the target itself sent it, and indirect
+# otherwise.
+
+
+# --- pair 3: the detection times of four kinds of failure -----------------------------------------
+#
+# When a process is killed, its kernel closes its connections and refuses new ones, which is
+# evidence of a crash. A paused process, a partitioned node and a machine without power all just
+# stop responding, and cannot be distinguished from outside.
+#
+# The wrong variant uses one timeout for all four, by making `crash_suspicion_us` as long as a
+# normal suspicion. The right variant uses a shorter suspicion after a refused connection. It still
+# waits briefly, because the process may have restarted.
+#
+# Times are measured from the fault until the first and the last survivor marks n3 as dead. For one
+# seed, every fault is injected at the same random point in a probe period.
+
+
+# --- pair 17: the load of failure detection per node, with 8 and with 16 nodes --------------------
+#
+# In the wrong variant, every node pings every other node in each period, so each new member adds a
+# ping and an ack to every node's load. In the right variant, SWIM, each node pings one member per
+# period, so its load doesn't depend on the cluster size.
+#
+# Both variants also gossip, exchange membership views and run anti-entropy, and all messages are
+# counted on arrival. At the end, one machine loses power, to show that one ping per period still
+# detects a failure.

@@ -1,0 +1,183 @@
+"""Pair 2."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    check,
+)
+from cluster.facts import Fact, ProbeMissed
+from cluster.membership.members import NodeId
+from cluster.messages import Ack, Packet
+from cluster.sim.simulator import Host
+
+ENDS: Final = (NodeId("n1"), NodeId("n2"))
+"""The two nodes whose link is broken."""
+LASTING_US: Final = 20 * SECOND
+ASKING: Final = QUIET.membership
+ALONE: Final = replace(ASKING, indirect_probes=0)
+AT_ONCE: Final = replace(
+    ALONE, suspicion="fixed", suspicion_min_us=0, suspicion_max_us=0, crash_suspicion_us=0
+)
+
+
+class BrokenLinkResult(Struct):
+    """Counts of the probes and suspicions while a link was broken."""
+
+    missed: int = 0
+    """Number of direct pings over the broken link that got no response."""
+    direct: int = 0
+    indirect: int = 0
+    """Number of acks from one end of the link that reached the other end through a third node."""
+    accused: int = 0
+    """Number of suspicions that any node raised."""
+    dead_at: int = 0
+    """Number of (observer, subject) pairs in which an end of the link was marked as dead."""
+    refuted: int = 0
+    """Total increase in the incarnation numbers of the two ends."""
+
+
+def run_own_link(run: PairRun) -> PairOutcome:
+    """Run an experiment in which the link between two healthy nodes is broken. It compares pinging
+    only directly with also pinging through other nodes. The direct case runs both with and without
+    a suspicion period.
+    """
+    direct = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE)))
+    with_suspicion = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE)))
+    indirect = _break_link(PairCluster(run, "right", NODES))
+    possible_deaths = (2 * (NODES - 1), "observer-node pairs")
+    missed = (indirect.missed, "pings missed")
+    return PairOutcome(
+        wrong=(
+            *_link_figures(direct),
+            Figure(
+                "suspicions with a refutation period",
+                with_suspicion.accused,
+                "suspicions",
+                code="direct-only-suspicions",
+            ),
+            Figure(
+                "refutations with a refutation period",
+                with_suspicion.refuted,
+                "times",
+                code="direct-only-refutations",
+            ),
+        ),
+        right=_link_figures(indirect),
+        claims=(
+            check(
+                "direct probes: a healthy node is declared dead",
+                (direct.dead_at, ">=", 1, "false positives"),
+                of=possible_deaths,
+            ),
+            check(
+                "direct probes with suspicion: healthy nodes must refute repeatedly",
+                (with_suspicion.refuted, ">=", 2, "refutations"),
+                of=(with_suspicion.accused, "suspicions"),
+            ),
+            check(
+                "indirect probes: no ack crosses the broken link",
+                (indirect.direct, "==", 0, "direct acks"),
+                of=missed,
+            ),
+            check(
+                "indirect probes: other nodes relay the acks",
+                (indirect.indirect, ">", 0, "indirect acks"),
+                of=missed,
+            ),
+            check(
+                "indirect probes: no node is suspected",
+                (indirect.accused, "==", 0, "suspicions"),
+                of=missed,
+            ),
+            check(
+                "indirect probes: no node declares n1 or n2 dead",
+                (indirect.dead_at, "==", 0, "false positives"),
+                of=possible_deaths,
+            ),
+        ),
+    )
+
+
+def _link_figures(result: BrokenLinkResult) -> tuple[Figure, ...]:
+    return (
+        Figure(
+            "healthy nodes marked as dead, per observer",
+            result.dead_at,
+            "false positives",
+            code="false-deaths",
+        ),
+        Figure(
+            "suspicions of healthy nodes", result.accused, "suspicions", code="false-suspicions"
+        ),
+        Figure("pings over the broken link", result.missed, "pings", code="missed-pings"),
+        Figure("acks over the broken link", result.direct, "acks", code="direct-acks"),
+        Figure("acks relayed by other nodes", result.indirect, "acks", code="indirect-acks"),
+    )
+
+
+def _break_link(cluster: PairCluster) -> BrokenLinkResult:
+    result = BrokenLinkResult()
+    cluster.run(SECOND)
+    beliefs = ObservedBeliefs(cluster.world)
+
+    def on_fact(fact: Fact) -> None:
+        match fact.payload:
+            case ProbeMissed(target) if {fact.node, target} == set(ENDS):
+                result.missed += 1
+            case _:
+                pass
+
+    def receive(host: Host, packet: Packet) -> None:
+        body = packet.body
+        if not isinstance(body, Ack) or host.name == body.target:
+            return
+        if {host.name, body.target} == set(ENDS):
+            if packet.sender == body.target:
+                result.direct += 1
+            else:
+                result.indirect += 1
+
+    cluster.world.watchers.append(on_fact)
+    cluster.world.packet_watchers.append(receive)
+    before = _incarnations(cluster)
+    first, second = ENDS
+    cluster.world.network.cut(first, second)
+    membership = cluster.world.config.membership
+    helpers = membership.indirect_probes
+    probe_description = f"{helpers} indirect probes" if helpers else "direct probes only"
+    suspicion_s = membership.suspicion_min_us / SECOND
+    grace = f"{suspicion_s:g} s to refute" if suspicion_s else "no suspicion period"
+    cluster.note(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
+    cluster.run(LASTING_US)
+    result.accused = beliefs.accused
+    result.dead_at = sum(len(beliefs.dead_at(end)) for end in ENDS)
+    result.refuted = _incarnations(cluster) - before
+    cluster.note(
+        f"after {LASTING_US / SECOND:g} s: {result.accused} suspicions, "
+        f"{result.refuted} refutations, {result.dead_at} false positives"
+    )
+    return result
+
+
+def _incarnations(cluster: PairCluster) -> int:
+    return sum(cluster.node(end).members.own.incarnation for end in ENDS)
+
+
+OWN_LINK: Final = Pair(
+    "own-link",
+    2,
+    "Don't rely on direct probes alone.",
+    "Do probe indirectly through other nodes.",
+    run_own_link,
+)

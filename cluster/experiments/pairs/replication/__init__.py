@@ -1,0 +1,1 @@
+"""Pairs about replication: write quorums, sloppy quorums, anti-entropy and merging."""

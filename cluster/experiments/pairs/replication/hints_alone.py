@@ -1,0 +1,240 @@
+"""Pair 11."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import SECOND, RepairConfig
+from cluster.effects import PutRecord
+from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    Way,
+    check,
+    in_seconds,
+)
+from cluster.membership.members import NodeId
+from cluster.messages import (
+    GetRequest,
+    LeafKeys,
+    LeafPush,
+    LeafRecords,
+    Packet,
+    PutRequest,
+    ReadResponse,
+)
+from cluster.sim.cluster import NotReachedError
+from cluster.sim.simulator import Host
+from cluster.store.ring import partition_of
+from cluster.store.versions import Record, leaf_of, position
+
+REPAIR_KEYS: Final = 1_000
+CHANGED: Final = 10
+REPAIR_WINDOW_US: Final = 20 * SECOND
+"""Microseconds allowed for repair after the restart, which is ten anti-entropy periods of the demo.
+"""
+
+
+class RepairResult(Struct):
+    """The result of restarting a node from an old backup. It describes how far the node's replicas
+    were repaired after `REPAIR_WINDOW_US`.
+    """
+
+    old: int = 0
+    """Number of changed keys whose replica is still stale."""
+    roots: int = 0
+    """Number of tree roots checked, which is one for each owner of a partition except the first."""
+    roots_differ: int = 0
+    named: int = 0
+    """Number of keys that were sent to compare leaves."""
+    sent: int = 0
+    """Number of records that were sent for repair."""
+    fullest: int = 0
+    """Number of keys in the largest leaf of the restored node."""
+    mended_us: int = 0
+    """Microseconds from the restart until no replica was stale, or 0 if that never happened."""
+
+
+def run_hints_alone(run: PairRun) -> PairOutcome:
+    """Run an experiment in which a node has stale replicas of ten keys. It compares how well they
+    are repaired with only hinted handoff, and with anti-entropy.
+    """
+    hints = _OldBackupRun(run, "wrong", NO_TREES).result
+    trees = _OldBackupRun(run, "right", QUIET.repair).result
+    return PairOutcome(
+        wrong=_repair_figures(hints),
+        right=(
+            *_repair_figures(trees),
+            Figure("keys exchanged to compare leaves", trees.named, "keys", code="keys-compared"),
+            Figure("keys in the largest leaf", trees.fullest, "keys", code="largest-leaf"),
+            Figure(
+                "time from restart to full repair",
+                in_seconds(trees.mended_us),
+                "s",
+                code="repair-time",
+            ),
+        ),
+        claims=(
+            check(
+                "hints only: every stale replica remains stale",
+                (hints.old, "==", CHANGED, "stale replicas"),
+                of=(CHANGED, "changed keys"),
+            ),
+            check(
+                "anti-entropy: no stale replica remains",
+                (trees.old, "==", 0, "stale replicas"),
+                of=(CHANGED, "changed keys"),
+            ),
+            check(
+                "anti-entropy: the Merkle roots of all replicas converge",
+                (trees.roots_differ, "==", 0, "roots differ"),
+                of=(trees.roots, "roots compared"),
+            ),
+            check(
+                "anti-entropy: at most ten leaves of keys are exchanged per peer",
+                (trees.named, "<=", 2 * CHANGED * trees.fullest, "keys exchanged"),
+                of=(REPAIR_KEYS, "keys"),
+            ),
+            check(
+                "anti-entropy: repair sends at most four records per stale key",
+                (trees.sent, "<=", 2 * 2 * CHANGED, "records sent"),
+                of=(REPAIR_KEYS, "keys"),
+            ),
+        ),
+    )
+
+
+def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
+    return (
+        Figure("stale replicas after 20 s", result.old, f"of {CHANGED}", code="stale-replicas"),
+        Figure(
+            "Merkle roots that differ",
+            result.roots_differ,
+            f"of {result.roots}",
+            code="differing-roots",
+        ),
+        Figure(
+            "records sent for repair",
+            result.sent,
+            f"of {REPAIR_KEYS:,} keys",
+            code="repair-records",
+        ),
+    )
+
+
+class _OldBackupRun:
+    """One run of the experiment that restores stale records on a node and measures their repair."""
+
+    def __init__(self, run: PairRun, way: Way, repair: RepairConfig) -> None:
+        result = self.result = RepairResult()
+        cluster = PairCluster(run, way, NODES, replace(QUIET, repair=repair))
+        self._cluster, world = cluster, cluster.world
+        rng = Random(f"{run.seed}/hints alone")  # verbatim
+        replica = self._replica = NodeId(rng.choice(cluster.expected))
+        owned_keys = cluster.owned_keys(replica, rng)
+        self._changed = [next(owned_keys) for _ in range(CHANGED)]
+        others = [b"k%016x" % rng.getrandbits(64) for _ in range(REPAIR_KEYS - CHANGED)]
+        self._write([*self._changed, *others], b"old")
+        cluster.note(f"{REPAIR_KEYS:,} keys are written")
+        backup = {key: self._stored_record(key) for key in self._changed}
+        self._write(self._changed, b"new")
+        cluster.note(f"{CHANGED} keys that {replica} owns are overwritten")
+
+        world.kill(replica)
+        for key, record in backup.items():
+            put = PutRecord(partition_of(key, world.config.ring.partitions), key, record)
+            world.host(replica).disk.durable.apply((put,))
+        cluster.note(f"{replica} stops, and these {CHANGED} keys are restored from an old backup")
+        world.start(replica, ())
+        world.packet_watchers.append(self._receive)
+        restarted_at = world.now
+        cluster.settle()
+        pending_hints = sum(node.hints.depth(replica) for node in cluster.running())
+        cluster.note(
+            f"{replica} restarts: {self._count_stale()} of {CHANGED} keys are stale, {pending_hints} hints are pending"
+        )
+        if world.until(
+            lambda: not self._count_stale(), restarted_at + REPAIR_WINDOW_US - world.now
+        ):
+            result.mended_us = world.now - restarted_at
+        world.run(restarted_at + REPAIR_WINDOW_US)
+        self._measure_result()
+
+    def _write(self, keys: list[bytes], value: bytes) -> None:
+        """Overwrite each key with `value`. The keys are read first to get their causal context, so
+        that the new value replaces the old one instead of becoming a sibling.
+        """
+        cluster, nodes = self._cluster, self._cluster.expected
+        reads = cluster.load((nodes[i % NODES], GetRequest(key)) for i, key in enumerate(keys))
+        contexts = [
+            answer.response.versions.context if isinstance(answer.response, ReadResponse) else {}
+            for answer in reads
+        ]
+        cluster.write(
+            (nodes[i % NODES], PutRequest(key, value, context=context))
+            for i, (key, context) in enumerate(zip(keys, contexts, strict=True))
+        )
+        cluster.run(SECOND)
+
+    def _receive(self, _host: Host, packet: Packet) -> None:
+        match packet.body:
+            case LeafKeys(keys=keys):
+                self.result.named += len(keys)
+            case LeafRecords(records=records) | LeafPush(records=records):
+                self.result.sent += len(records)
+            case _:
+                pass
+
+    def _stored_record(self, key: bytes) -> Record:
+        """Return the key's record from the disk of the node that is restored from the backup."""
+        world = self._cluster.world
+        partition = partition_of(key, world.config.ring.partitions)
+        record = world.host(self._replica).disk.record(partition, key)
+        if record is None:
+            raise NotReachedError(
+                f"{self._replica} does not store {key!r}, although no fault was injected"
+            )
+        return record
+
+    def _count_stale(self) -> int:
+        """Return how many keys are still out of date on the node that was restored from a backup."""
+        copies = (self._stored_record(key).versions.siblings for key in self._changed)
+        return sum([sibling.value for sibling in siblings] != [b"new"] for siblings in copies)
+
+    def _measure_result(self) -> None:
+        cluster, result = self._cluster, self.result
+        result.old = self._count_stale()
+        for partition, owners in enumerate(cluster.node("n1").placement.ring.owners):
+            first, *others = (cluster.node(owner).trees for owner in owners)
+            result.roots += len(others)
+            root = first.root(partition)
+            result.roots_differ += sum(
+                not tree.ready(partition) or tree.root(partition) != root for tree in others
+            )
+        leaves = cluster.world.config.repair.tree_leaves
+        leaf_sizes = Counter(
+            (partition, leaf_of(position(key), leaves))
+            for partition, key in cluster.world.host(self._replica).disk.record_keys()
+        )
+        result.fullest = max(leaf_sizes.values())
+        cluster.note(
+            f"after {REPAIR_WINDOW_US // SECOND} s, {result.old} of {CHANGED} keys are stale and "
+            f"{result.roots_differ} of {result.roots} Merkle roots differ"
+        )
+
+
+HINTS_ALONE: Final = Pair(
+    "hints-alone",
+    11,
+    "Don't rely on hinted handoff alone.",
+    "Do compare Merkle trees to find and repair stale replicas.",
+    run_hints_alone,
+)

@@ -1,0 +1,187 @@
+"""Pair 10."""
+
+from __future__ import annotations
+
+from itertools import islice
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.config import MS, SECOND
+from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    Way,
+    check,
+    in_seconds,
+)
+from cluster.experiments.pairs.replication.write_one import KEYS
+from cluster.facts import Fact, HintsDelivered
+from cluster.membership.members import NodeId
+from cluster.messages import (
+    PutRequest,
+)
+
+DOWN_US: Final = 5 * SECOND
+"""Microseconds from the kill to the restart. This exceeds the detection time and the write
+deadline.
+"""
+HANDOFF_TIMEOUT_US: Final = 5 * SECOND
+"""Microseconds after the restart within which all hints must be delivered."""
+ALL_PRIMARIES: Final = QUIET.ring.replicas
+
+
+class OwnerDownResult(Struct):
+    """The result of writing while one replica node is down. It describes the outcome of the writes,
+    and the hinted handoff to that node.
+    """
+
+    acknowledged: int
+    slowest_us: int
+    """Latency of the slowest response in microseconds, whether or not it succeeded."""
+    hints: int
+    """Total number of pending hints for the killed owner when it restarted."""
+    left: int
+    """Number of hints that were still pending `HANDOFF_TIMEOUT_US` after the restart."""
+    delivered: int
+    """Number of hints that the owner confirmed as written to disk."""
+    home_us: int
+    """Microseconds from the owner's restart until no hint was pending for it."""
+    held: int
+    """Number of keys that the owner stores with the correct value at the end."""
+
+
+def run_one_down(run: PairRun) -> PairOutcome:
+    """Run an experiment that writes while one replica node is down. It compares requiring all
+    replicas to acknowledge a write with using a sloppy quorum.
+    """
+    strict = _write_without_owner(run, "wrong", ALL_PRIMARIES)
+    sloppy = _write_without_owner(run, "right", 0)
+    writes = (KEYS, "writes")
+    return PairOutcome(
+        wrong=_hint_figures(strict),
+        right=(
+            *_hint_figures(sloppy),
+            Figure(
+                "time from restart to the last hint delivery",
+                sloppy.home_us // MS,
+                "ms",
+                code="handoff-time",
+            ),
+        ),
+        claims=(
+            check(
+                "all replicas required: no write succeeds while one is down",
+                (strict.acknowledged, "==", 0, "acknowledged"),
+                of=writes,
+            ),
+            check(
+                "sloppy quorum: every write is acknowledged",
+                (sloppy.acknowledged, "==", KEYS, "acknowledged"),
+                of=writes,
+            ),
+            check(
+                "sloppy quorum: a hint is stored for every write",
+                (sloppy.hints, ">=", KEYS, "hints"),
+                of=writes,
+            ),
+            check(
+                "sloppy quorum: all hints are delivered within 5 s of the restart",
+                (sloppy.left, "==", 0, "hints left"),
+                of=(sloppy.hints, "hints"),
+            ),
+            check(
+                "sloppy quorum: the restarted node has every write that it missed",
+                (sloppy.held, "==", KEYS, "keys on its disk"),
+                of=(sloppy.delivered, "hints delivered"),
+            ),
+        ),
+    )
+
+
+def _hint_figures(result: OwnerDownResult) -> tuple[Figure, ...]:
+    return (
+        Figure(
+            "writes acknowledged with one replica down",
+            result.acknowledged,
+            f"of {KEYS}",
+            code="acknowledged",
+        ),
+        Figure("slowest response", in_seconds(result.slowest_us, 3), "s", code="slowest-response"),
+        Figure("hints pending at the restart", result.hints, "hints", code="hints"),
+    )
+
+
+def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
+    cluster = PairCluster(run, way, NODES, replace(QUIET, repair=NO_TREES))
+    world = cluster.world
+    rng = Random(f"{run.seed}/one down")  # verbatim
+    owner = NodeId(rng.choice(cluster.expected))
+    keys = list(islice(cluster.owned_keys(owner, rng), KEYS))
+    delivered = 0
+
+    def on_fact(fact: Fact) -> None:
+        nonlocal delivered
+        match fact.payload:
+            case HintsDelivered(target, count) if target == owner:
+                delivered += count
+            case _:
+                pass
+
+    def pending_hints() -> int:
+        """Return how many hinted writes the running nodes still store for the node that was killed."""
+        return sum(node.hints.depth(owner) for node in cluster.running())
+
+    world.watchers.append(on_fact)
+    cluster.kill(owner)
+    killed_at = world.now
+    description = f"all {pw} replicas required" if pw else "sloppy quorum, W=2"
+    cluster.note(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
+    names = list(cluster.expected)
+    puts = (
+        (names[i % len(names)], PutRequest(key, b"v" + key, pw=pw)) for i, key in enumerate(keys)
+    )
+    answers = cluster.load(puts, at_once=KEYS)
+    acknowledged = sum(answer.written for answer in answers)
+    cluster.note(f"{acknowledged} of {KEYS} writes are acknowledged")
+    world.run(max(world.now, killed_at + DOWN_US))
+    hints = pending_hints()
+    cluster.start(owner)
+    cluster.note(f"{owner} restarts with {hints} hints pending")
+    began = world.now
+    world.until(lambda: pending_hints() == 0, HANDOFF_TIMEOUT_US)
+    handoff_us, remaining = world.now - began, pending_hints()
+    cluster.settle()
+    cluster.run(SECOND)
+    stored = sum(_stores_value(cluster, owner, key) for key in keys)
+    cluster.note(f"{remaining} hints remain; {owner} stores {stored} of the {KEYS} keys")
+    return OwnerDownResult(
+        acknowledged=acknowledged,
+        slowest_us=max(answer.took_us for answer in answers),
+        hints=hints,
+        left=remaining,
+        delivered=delivered,
+        home_us=handoff_us,
+        held=stored,
+    )
+
+
+def _stores_value(cluster: PairCluster, owner: NodeId, key: bytes) -> bool:
+    versions = cluster.copies(key)[owner]
+    siblings = versions.siblings if versions is not None else ()
+    # A delayed write may have been assigned two dots, which gives two siblings with one value.
+    return {sibling.value for sibling in siblings} == {b"v" + key}
+
+
+ONE_DOWN: Final = Pair(
+    "one-down",
+    10,
+    "Don't reject writes while one replica is down.",
+    "Do use a sloppy quorum with hinted handoff.",
+    run_one_down,
+)

@@ -1,0 +1,211 @@
+"""Pair 12."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import SECOND
+from cluster.effects import Response
+from cluster.experiments.pairs.harness import NODES, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    Way,
+    check,
+)
+from cluster.membership.members import NodeId
+from cluster.messages import (
+    GetRequest,
+    ReadResponse,
+    UpdateRequest,
+    WriteResponse,
+)
+from cluster.sim.cluster import NotReachedError
+from cluster.store.crdt import LwwSet, SetAdd, typed
+from cluster.store.ring import partition_of
+
+ADDITIONS_PER_CLIENT: Final = 40
+"""Number of elements that each client adds, one at a time."""
+FAST: Final = NodeId("n4")
+AHEAD_US: Final = 5 * SECOND
+DONE_WITHIN_US: Final = 60 * SECOND
+QUIET_US: Final = 2 * SECOND
+
+
+class AdditionsResult(Struct):
+    acknowledged: int
+    survived: int
+    """Number of acknowledged additions that every node returns at the end."""
+    survived_fast: int
+    """Number of surviving additions that were made on the node with the fast clock."""
+
+
+def run_wall_clock(run: PairRun) -> PairOutcome:
+    """Run an experiment in which clients concurrently add elements to a set. It compares storing
+    the set as a last-write-wins value with storing it as an add-wins CRDT. The last-write-wins case
+    runs both with and without clock skew.
+    """
+    clock = _add_all(run, "wrong", ahead_us=AHEAD_US)
+    agreeing = _add_all(run, "wrong", ahead_us=0)
+    dots = _add_all(run, "right", ahead_us=AHEAD_US)
+    return PairOutcome(
+        wrong=(
+            *_addition_figures(clock),
+            Figure(
+                "retained from the node with the fast clock",
+                clock.survived_fast,
+                f"of {ADDITIONS_PER_CLIENT}",
+                code="fast-clock-survivors",
+            ),
+            Figure(
+                "retained with synchronized clocks",
+                agreeing.survived,
+                "elements",
+                code="synchronized-survivors",
+            ),
+        ),
+        right=_addition_figures(dots),
+        claims=(
+            check(
+                "last write wins: acknowledged additions are lost",
+                (clock.survived, "<", clock.acknowledged, "retained"),
+                of=(clock.acknowledged, "acknowledged"),
+            ),
+            check(
+                "last write wins: additions are lost even with synchronized clocks",
+                (agreeing.survived, "<", agreeing.acknowledged, "retained"),
+                of=(agreeing.acknowledged, "acknowledged"),
+            ),
+            check(
+                "add-wins set: every node returns every acknowledged addition",
+                (dots.survived, "==", NODES * ADDITIONS_PER_CLIENT, "retained"),
+                of=(dots.acknowledged, "acknowledged"),
+            ),
+        ),
+    )
+
+
+def _addition_figures(result: AdditionsResult) -> tuple[Figure, ...]:
+    return (
+        Figure("acknowledged additions retained", result.survived, "elements", code="survivors"),
+        Figure("acknowledged additions", result.acknowledged, "elements", code="acknowledged"),
+    )
+
+
+class _Client:
+    """A client that adds elements to the set through one node, one request at a time."""
+
+    def __init__(self, cluster: PairCluster, node: str, key: bytes, *, reads: bool) -> None:
+        self._cluster = cluster
+        self._node = node
+        self._key = key
+        self._reads_first = reads
+        self._remaining = [f"{node}.{number:02d}" for number in range(ADDITIONS_PER_CLIENT, 0, -1)]
+        self.acknowledged: list[str] = []
+        self.waits = False
+
+    def add_next_element(self) -> None:
+        """Send the request that adds this client's next element to the set. Do nothing if all
+        elements have been added.
+        """
+        self.waits = bool(self._remaining)
+        if not self.waits:
+            return
+        element = self._remaining.pop()
+        if self._reads_first:
+            self._send(GetRequest(self._key), lambda response: self._write_back(element, response))
+        else:
+            self._update(element, UpdateRequest(self._key, SetAdd((element,))))
+
+    def _write_back(self, element: str, response: Response) -> None:
+        joined = ",".join((*_elements(response), element))
+        self._update(element, UpdateRequest(self._key, LwwSet(joined)))
+
+    def _update(self, element: str, request: UpdateRequest) -> None:
+        self._send(request, lambda response: self._on_write_response(element, response))
+
+    def _on_write_response(self, element: str, response: Response) -> None:
+        if isinstance(response, WriteResponse) and response.outcome == "ok":
+            self.acknowledged.append(element)
+        self.add_next_element()
+
+    def _send(self, request: GetRequest | UpdateRequest, then: Callable[[Response], None]) -> None:
+        self._cluster.world.ask(self._node, request, then)
+
+
+def _elements(response: Response) -> list[str]:
+    """Return the elements of the set in a read response. The set can be stored as a CRDT or as a
+    plain value.
+    """
+    if not isinstance(response, ReadResponse):
+        raise NotReachedError(f"the set could not be read: {response}")
+    typed_value = typed(response.versions)
+    if typed_value is None:
+        return []
+    _, value = typed_value
+    return [str(element) for element in value] if isinstance(value, list) else str(value).split(",")
+
+
+def _add_all(run: PairRun, way: Way, *, ahead_us: int) -> AdditionsResult:
+    cluster = PairCluster(run, way, NODES)
+    if ahead_us:
+        _set_clock_ahead(cluster, ahead_us)
+    by_clock = way == "wrong"
+    cluster.note(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
+    key = _key_on_fast_node(cluster)
+    clients = [_Client(cluster, node, key, reads=by_clock) for node in cluster.expected]
+    for client in clients:
+        client.add_next_element()
+    done = lambda: not any(client.waits for client in clients)  # noqa: E731
+    elapsed_us = cluster.wait(done, DONE_WITHIN_US, "every client has added its elements")
+    acknowledged = [element for client in clients for element in client.acknowledged]
+    description = "last write wins" if by_clock else "add-wins set"
+    cluster.note(
+        f"{len(acknowledged)} additions are acknowledged in {elapsed_us / SECOND:.2f} s ({description})"
+    )
+    cluster.run(QUIET_US)
+    answers = cluster.load((node, GetRequest(key)) for node in cluster.expected)
+    final_sets = [set(_elements(answer.response)) for answer in answers]
+    survivors = [
+        element for element in acknowledged if all(element in elements for elements in final_sets)
+    ]
+    cluster.note(f"{len(survivors)} of the additions are readable through every node")
+    return AdditionsResult(
+        acknowledged=len(acknowledged),
+        survived=len(survivors),
+        survived_fast=sum(element.startswith(f"{FAST}.") for element in survivors),
+    )
+
+
+def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
+    """Set one node's clock ahead, and restart the node so that the change takes effect."""
+    cluster.world.kill(FAST)
+    cluster.world.skew(FAST, ahead_us, 0)
+    cluster.world.start(FAST, ("n1",))
+    cluster.settle()
+    cluster.note(f"{FAST} restarts with its clock {ahead_us / SECOND:g} s ahead")
+
+
+def _key_on_fast_node(cluster: PairCluster) -> bytes:
+    """Return a key that is stored on the node whose clock runs ahead. That node then timestamps the
+    writes to the key with its own clock.
+    """
+    placement, partitions = cluster.node(FAST).placement, cluster.world.config.ring.partitions
+    number = 1
+    while not placement.owns(partition_of(b"team %d" % number, partitions)):
+        number += 1
+    return b"team %d" % number
+
+
+WALL_CLOCK: Final = Pair(
+    "wall-clock",
+    12,
+    "Don't resolve conflicts with wall-clock timestamps.",
+    "Do use CRDTs, which merge concurrent updates.",
+    run_wall_clock,
+)

@@ -1,0 +1,210 @@
+"""Do/don't pairs about replication: write quorums, sloppy quorums, anti-entropy and merging."""
+
+from __future__ import annotations
+
+from itertools import cycle, islice
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import MS
+from cluster.experiments.pairs.harness import NODES, PairCluster
+from cluster.experiments.pairs.model import (
+    Figure,
+    Pair,
+    PairOutcome,
+    PairRun,
+    Way,
+    check,
+    in_seconds,
+)
+from cluster.membership.members import NodeId
+from cluster.messages import (
+    GetRequest,
+    PutRequest,
+)
+from cluster.store.ring import partition_of
+
+KEYS: Final = 100
+
+# --- pair 9: acknowledged writes after the loss of a disk, with W=1 and W=2 -----------------------
+#
+# One node is partitioned from the others, and receives writes for keys that it owns. It is then
+# killed and its disk is wiped. With W=1, the node has acknowledged the writes on its own. With W=2,
+# it reports "maybe written" after its deadline, and the client retries on another node.
+#
+# Both variants use the same seed and faults, and differ only in W. The final reads use R=2, after
+# the cluster has recovered.
+
+KILL_AFTER_US: Final = 2_800 * MS
+"""Microseconds from the partition to the kill. This covers a node's 2 s deadline and one retry on
+another node.
+"""
+
+
+class DiskLossResult(Struct):
+    """The result of an experiment that writes to an isolated node and then destroys its disk. It
+    counts the writes that were sent and the writes that were lost.
+    """
+
+    acknowledged: int
+    doubted: int
+    """Number of writes that the partitioned node did not acknowledge."""
+    lost: int
+    """Number of acknowledged writes that no node can read afterwards."""
+    copies: int
+    """Number of replicas of the lost keys that remain on any disk."""
+    slowest_us: int
+
+
+def run_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
+    """Compare how many writes a disk failure loses with write quorums of 1 and 2."""
+    w1 = _lose_disk(run, "wrong", 1, keys)
+    w2 = _lose_disk(run, "right", 2, keys)
+    return PairOutcome(
+        wrong=_loss_figures(w1),
+        right=_loss_figures(w2),
+        claims=(
+            check(
+                "W=1: acknowledged writes are lost",
+                (w1.lost, ">=", 1, "keys unreadable"),
+                of=(w1.acknowledged, "acknowledged"),
+            ),
+            check(
+                "W=1: no disk has a replica of the lost keys",
+                (w1.copies, "==", 0, "replicas"),
+                of=(w1.lost, "keys lost"),
+            ),
+            check(
+                "W=2: every acknowledged write is readable",
+                (w2.lost, "==", 0, "keys unreadable"),
+                of=(w2.acknowledged, "acknowledged"),
+            ),
+            check(
+                "W=2: after retries, as many writes are acknowledged as with W=1",
+                (w2.acknowledged, "==", w1.acknowledged, "acknowledged"),
+                of=(keys, "keys"),
+            ),
+        ),
+    )
+
+
+def _loss_figures(result: DiskLossResult) -> tuple[Figure, ...]:
+    return (
+        Figure("acknowledged writes lost", result.lost, "keys", code="lost-writes"),
+        Figure("acknowledged", result.acknowledged, "keys", code="acknowledged"),
+        Figure("writes retried on another node", result.doubted, "keys", code="unacknowledged"),
+        Figure(
+            "slowest acknowledgement",
+            in_seconds(result.slowest_us, 3),
+            "s",
+            code="slowest-acknowledgement",
+        ),
+    )
+
+
+def _lose_disk(run: PairRun, way: Way, w: int, keys: int) -> DiskLossResult:
+    cluster = PairCluster(run, way, NODES)
+    world = cluster.world
+    rng = Random(f"{run.seed}/write-one")
+    isolated = rng.choice(cluster.expected)
+    others = [name for name in cluster.expected if name != isolated]
+    owned = islice(cluster.owned_keys(isolated, rng), keys)
+    values = {key: b"answer %d" % i for i, key in enumerate(owned)}
+
+    world.network.partition((NodeId(isolated),), tuple(map(NodeId, others)))
+    cut_at = world.now
+    cluster.note(f"{isolated} is partitioned from all other nodes")
+    puts = ((isolated, PutRequest(key, value, w=w)) for key, value in values.items())
+    first_attempts = dict(zip(values, cluster.load(puts, at_once=keys), strict=True))
+    written = {key: answer.took_us for key, answer in first_attempts.items() if answer.written}
+    cluster.note(f"{isolated} receives {keys} writes with W={w} and acknowledges {len(written)}")
+    retry_keys = [key for key in values if key not in written]
+    if retry_keys:
+        puts = zip(
+            cycle(others), (PutRequest(key, values[key], w=w) for key in retry_keys), strict=False
+        )
+        for key, answer in zip(retry_keys, cluster.load(puts, at_once=keys), strict=True):
+            if answer.written:
+                written[key] = first_attempts[key].took_us + answer.took_us
+        cluster.note(
+            f"the client retries {len(retry_keys)} writes on other nodes: {len(written)} acknowledged"
+        )
+
+    world.run(max(world.now, cut_at + KILL_AFTER_US))
+    world.kill(isolated)
+    world.wipe(isolated)
+    cluster.note(f"{isolated} is killed and its disk is wiped")
+    world.network.heal()
+    world.start(isolated, (others[0],))
+    cluster.settle()
+    cluster.note(f"{isolated} rejoins with an empty disk")
+
+    readable: set[bytes] = set()
+    for name in cluster.expected:
+        answers = cluster.load((name, GetRequest(key)) for key in written)
+        for key, answer in zip(written, answers, strict=True):
+            if values[key].decode() in (answer.values or ()):
+                readable.add(key)
+    lost = [key for key in written if key not in readable]
+    cluster.note(f"{len(lost)} acknowledged keys cannot be read through any node")
+    return DiskLossResult(
+        acknowledged=len(written),
+        doubted=len(retry_keys),
+        lost=len(lost),
+        copies=sum(_count_replicas(cluster, key) for key in lost),
+        slowest_us=max(written.values(), default=0),
+    )
+
+
+def _count_replicas(cluster: PairCluster, key: bytes) -> int:
+    """Return the number of disks that store the key, including disks of nodes that don't own it."""
+    partition = partition_of(key, cluster.world.config.ring.partitions)
+    hosts = cluster.world.hosts.values()
+    return sum(host.disk.record(partition, key) is not None for host in hosts)
+
+
+WRITE_ONE: Final = Pair(
+    "write-one",
+    9,
+    "Don't acknowledge a write that is on only one disk.",
+    "Do use write and read quorums with R + W > N.",
+    run_write_one,
+)
+
+
+# --- pair 10: writes while one of three owners is down, with a strict and a sloppy quorum ---------
+#
+# The wrong variant requires all three primary owners for every write (`pw=3`). While one is down,
+# every write times out with an unknown outcome. The right variant uses the demo's sloppy quorum
+# with W=2. A fallback node stores a hint and delivers it when the owner returns. Anti-entropy is
+# disabled in both variants, so only hints can repair the owner.
+#
+# The writes start at the moment of the kill, before any node has detected it.
+
+
+# --- pair 11: repair after an old backup overwrites 10 of 1,000 keys ------------------------------
+#
+# No write failed, so there are no hints, and all checksums are valid, so the disk reports no error.
+# In the wrong variant, anti-entropy is disabled, and the ten replicas stay stale until a client
+# reads them. In the right variant, nodes compare the roots and then the leaves of their hash trees,
+# and send little more than the keys that differ. Each key has two other owners, so two exchanges
+# may find the same key concurrently.
+#
+# Traffic is counted on arrival from the restart onwards. It consists of the keys listed for
+# differing leaves, and the records sent. Leaf sizes are counted on the disks.
+
+
+# --- pair 12: five clients add to one set concurrently while one clock is five seconds fast -------
+#
+# The wrong variant stores the set as one last-write-wins value (`LwwSet`). Each client reads the
+# set, adds an element and writes it back. Any write between that read and write is silently lost.
+# The clock skew determines only which writes are lost, as a second run with synchronized clocks
+# shows.
+#
+# The right variant sends only the added element (`SetAdd`, an add-wins set with dots). It needs no
+# clock and no prior read.
+#
+# No message is lost and no node is down. An addition counts once it is acknowledged, and survives
+# if every node returns it at the end.

@@ -1,0 +1,228 @@
+"""Pair 16: concurrent updates to a quiz room with an actor, channels, transactions or no
+synchronization.
+
+Six players submit answers and one spectator reads the scores, interleaved one step at a time in
+random order. Without synchronization, concurrent updates are lost, and the spectator can read a
+total that differs from the sum of the scores (a torn read).
+
+An actor, channels and transactional memory all produce correct scores and no torn reads. They
+differ in how they handle contention: messages queue in the actor's mailbox, senders block on a
+channel, and transactions retry.
+
+These rooms are small models that are separate from the cluster's rooms, which are actors
+(`cluster.rooms.runner`). A slide shows the source of each `heart` method.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from random import Random
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import MS
+from cluster.experiments.pairs.concurrency import (
+    TEAMS,
+    ActorRoom,
+    Answer,
+    ChannelRoom,
+    RoomVariant,
+    ScoreReading,
+    StepScheduler,
+    Task,
+    TransactionRoom,
+    UnguardedRoom,
+    yield_now,
+)
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Way, check
+
+PLAYERS: Final = 6
+ANSWERS: Final = 8
+"""Number of answers that each player submits."""
+SPECTATOR_READS: Final = 20
+"""Number of times that the spectator reads the scores."""
+POINTS_MAX: Final = 5
+
+
+def random_answers(seed: int) -> tuple[tuple[Answer, ...], ...]:
+    """Generate each player's random answers from a seed."""
+    rng = Random(f"{seed}/answers")
+    return tuple(
+        tuple(Answer(rng.randrange(TEAMS), rng.randint(1, POINTS_MAX)) for _ in range(ANSWERS))
+        for _ in range(PLAYERS)
+    )
+
+
+STEP_US: Final = MS
+"""Nominal duration of one step in the experiment's record, in microseconds."""
+WAYS: Final[tuple[Callable[[], RoomVariant], ...]] = (ActorRoom, ChannelRoom, TransactionRoom)
+
+
+class RoomMoment(Struct, frozen=True):
+    """The state of a room after one scheduler step."""
+
+    board: ScoreReading
+    buffered: int
+    blocked: int
+    retries: int
+    torn: int
+    """Number of torn reads so far."""
+
+
+class RoomHistory(Struct, frozen=True):
+    """The step-by-step history of one room implementation under the workload."""
+
+    title: str
+    given: int
+    """Total points of all submitted answers."""
+    answers: int
+    reads: int
+    moments: tuple[RoomMoment, ...]
+
+    @property
+    def last(self) -> RoomMoment:
+        """The room's state after the final step."""
+        return self.moments[-1]
+
+    @property
+    def lost(self) -> int:
+        """Number of submitted points that are missing from the final scores. The stored total and
+        the sum of the teams' scores can differ, so the lower of the two is used.
+        """
+        board = self.last.board
+        return max(self.given - board.total, self.given - sum(board.scores))
+
+    @property
+    def max_buffered(self) -> int:
+        """Maximum number of messages that were buffered in the room at any time."""
+        return max(moment.buffered for moment in self.moments)
+
+    @property
+    def blocked(self) -> int:
+        """Maximum number of tasks that were blocked on the room at any time."""
+        return max(moment.blocked for moment in self.moments)
+
+
+def run_room(make: Callable[[], RoomVariant], seed: int) -> RoomHistory:
+    """Run the workload against one room implementation, and return its history."""
+    room, answers = make(), random_answers(seed)
+    scheduler = StepScheduler(Random(f"{seed}/steps"))
+    for task in room.serve():
+        scheduler.spawn(task)
+    for player_answers in answers:
+        scheduler.spawn(_run_in_sequence(room.answer(answer) for answer in player_answers))
+    scheduler.spawn(_run_in_sequence(room.read_scores() for _ in range(SPECTATOR_READS)))
+    moments: list[RoomMoment] = []
+
+    def record_moment() -> None:
+        torn = sum(reading.torn for reading in room.reads)
+        moments.append(RoomMoment(room.board, room.buffered, room.blocked, room.retries, torn))
+
+    scheduler.run(record_moment)
+    given = sum(answer.points for player_answers in answers for answer in player_answers)
+    count = sum(map(len, answers))
+    return RoomHistory(room.title, given, count, len(room.reads), tuple(moments))
+
+
+def _run_in_sequence(tasks: Iterable[Task]) -> Task:
+    """Run tasks in sequence, and let other tasks run before each one."""
+    for task in tasks:
+        yield yield_now
+        yield from task
+
+
+def run_three_ways(run: PairRun) -> PairOutcome:
+    """Compare an unsynchronized room with the actor, channel and transaction implementations."""
+    unguarded = run_room(UnguardedRoom, run.seed)
+    actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
+
+    def note(way: Way, history: RoomHistory) -> None:
+        summary = f"{history.title}: {history.last.board.total} of {history.given} points, {history.lost} lost"
+        run.note(way, len(history.moments) * STEP_US, summary)
+
+    note("wrong", unguarded)
+    for history in right:
+        note("right", history)
+    return PairOutcome(
+        wrong=(
+            Figure("points lost", unguarded.lost, f"of {unguarded.given}", code="points-lost"),
+            Figure(
+                "torn reads",
+                unguarded.last.torn,
+                f"of {unguarded.reads} reads",
+                code="torn-reads",
+            ),
+        ),
+        right=(
+            Figure(
+                "points lost",
+                max(history.lost for history in right),
+                f"of {unguarded.given}",
+                code="points-lost",
+            ),
+            Figure(
+                "torn reads",
+                sum(history.last.torn for history in right),
+                "in all three designs",
+                code="torn-reads",
+            ),
+            Figure("longest actor mailbox", actor.max_buffered, "messages", code="max-mailbox"),
+            Figure(
+                "most senders blocked on channels", channels.blocked, "senders", code="max-blocked"
+            ),
+            Figure(
+                "transaction retries",
+                transactional.last.retries,
+                f"for {transactional.answers} answers",
+                code="retries",
+            ),
+            *(
+                Figure(f"steps, {history.title}", len(history.moments), code=f"steps-{variant}")
+                for variant, history in zip(
+                    ("actor", "channels", "transactions"), right, strict=True
+                )
+            ),
+        ),
+        claims=(
+            check(
+                "unsynchronized: updates are lost",
+                (unguarded.lost, ">", 0, "points"),
+                of=(unguarded.given, "points awarded"),
+            ),
+            check(
+                "actor, channels, transactions: no update is lost",
+                (sum(history.lost for history in right), "==", 0, "points"),
+                of=(sum(history.given for history in right), "points awarded"),
+            ),
+            check(
+                "actor, channels, transactions: every read sees a consistent total",
+                (sum(history.last.torn for history in right), "==", 0, "torn reads"),
+                of=(sum(history.reads for history in right), "reads"),
+            ),
+            check(
+                "actor: pending messages queue in the mailbox",
+                (actor.max_buffered, ">", 1, "messages"),
+                of=(actor.answers, "answers"),
+            ),
+            check(
+                "channels: senders block, so no message is buffered",
+                (channels.max_buffered, "==", 0, "buffered"),
+                of=(channels.blocked, "senders blocked at the peak"),
+            ),
+            check(
+                "transactions: a conflict causes a retry instead of blocking",
+                (transactional.last.retries, ">", 0, "retries"),
+                of=(transactional.answers, "answers"),
+            ),
+        ),
+    )
+
+
+THREE_WAYS: Final = Pair(
+    "three-ways",
+    16,
+    "Don't update shared state without synchronization.",
+    "Do give the state one owner (actor, channels), or use transactions.",
+    run_three_ways,
+)
