@@ -31,6 +31,33 @@ class GroupView(Struct, frozen=True, array_like=True):
     """The nodes that the reporting node still lists as members, but considers dead."""
 
 
+class SystemTraits(Struct, frozen=True, array_like=True):
+    """The behaviour that an adapter declares for its system, in `EngineInfo.traits`."""
+
+    fixed_owners: bool = False
+    """Whether no other node takes over the ranges of a failed node."""
+    complete_findings: bool = False
+    """Whether each finding states its nodes' condition, and its short step stands alone."""
+    checks_quorum: bool = False
+    """Whether the adapter reports unavailable ranges, so that the shared check is skipped."""
+    crc16_slots: bool = False
+    """Whether a key's slot in a `RingTable` is the CRC16 of its hash tag, as in Redis Cluster."""
+    document_ids: bool = False
+    """Whether keys must be valid CouchDB document ids."""
+    stage_titles: tuple[tuple[str, str], ...] = ()
+    """The system's own names for recovery stages, as (stage, title) pairs."""
+    internal_prefixes: tuple[str, ...] = ()
+    """Prefixes of the names of the rings that hold the system's own data."""
+    empty_subcodes: tuple[str, ...] = ()
+    """Subcodes of the findings that explain why the cluster has no ring yet."""
+    client_only_subcodes: tuple[str, ...] = ()
+    """Subcodes of the findings about nodes that reject clients, but still serve as replicas."""
+    recovering_subcodes: tuple[str, ...] = ()
+    """Subcodes of the alarms that the system resolves automatically."""
+    split_subcodes: tuple[str, ...] = ()
+    """Subcodes of the alarms that mean a network split, although their code isn't `split`."""
+
+
 class RingTerms(Struct, frozen=True, array_like=True):
     """The terms that a system uses for the parts of a ring.
 

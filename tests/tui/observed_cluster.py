@@ -9,7 +9,14 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact
 from cluster.membership.members import MemberState, NodeId
-from cluster.observed import GroupView, NamedProcess, PeerTraffic, RingLayout, RingTerms
+from cluster.observed import (
+    GroupView,
+    NamedProcess,
+    PeerTraffic,
+    RingLayout,
+    RingTerms,
+    SystemTraits,
+)
 from cluster.snapshot import EngineInfo
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
@@ -57,6 +64,11 @@ class ObservedCluster:
         """Fields of `PolledNode` that replace the defaults, by node."""
         self.fields: dict[str, Any] = {"named_processes": carts(*names)}
         """Fields of `Poll`."""
+        self.traits = SystemTraits(
+            fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
+            internal_prefixes=("_",), empty_subcodes=("no-databases",),
+            client_only_subcodes=("client-port-closed",), recovering_subcodes=("catching-up",),
+        )  # fmt: skip
         self.at, self.view, self.facts = START, ClusterView(), list[Fact]()
         self._differ = PollDiffer(1)
 
@@ -92,7 +104,7 @@ class ObservedCluster:
                 name: self._row(name) for name in self.names if name not in self.down | self.slow
             }
             silent = dict.fromkeys(self.down, "connection refused")
-            telling = EngineInfo("Sample", STEP_US, suspects=False)
+            telling = EngineInfo("Sample", STEP_US, suspects=False, traits=self.traits)
             facts += self._differ.diff(Poll(self.at, STEP_US, rows, silent, telling, **self.fields))
         self.facts += facts
         self.view = fold(self.view, facts)

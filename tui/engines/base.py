@@ -31,7 +31,7 @@ class PollingAdapter(ABC, Generic[Reply]):
     """An adapter for one external cluster. `Reply` is the result of polling one node once."""
 
     info: EngineInfo
-    """The system's name and the metrics that it reports. Each poll fills in `every_us`."""
+    """The system's name, its metrics and its traits. Each poll fills in `every_us`."""
     terms: SystemTerms
     schedule = Schedule()
     every_s = schedule.fast_s

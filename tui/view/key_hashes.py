@@ -53,7 +53,7 @@ def partitioned_id_problem(document_id: bytes) -> str:
 
 
 KEY_HASHES: Final[dict[str, KeyHash]] = {
-    "crc32": KeyHash("CRC-32", zlib.crc32, document_id_problem),
+    "crc32": KeyHash("CRC-32", zlib.crc32),
     "crc32-partition": KeyHash(
         "CRC-32 of the partition", partition_position, partitioned_id_problem
     ),
@@ -61,9 +61,3 @@ KEY_HASHES: Final[dict[str, KeyHash]] = {
     "phash2": KeyHash("erlang:phash2", libring_position),
 }
 """The known functions, by the name that `RingLayout.hash_function` contains."""
-
-
-def key_problem(hash_function: str, key: str) -> str:
-    """Return the reason why a ring with this hash function can't store `key`, or an empty string."""
-    function = KEY_HASHES.get(hash_function)
-    return function.rejects(key.encode(errors="surrogateescape")) if function else ""

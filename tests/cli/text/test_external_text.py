@@ -6,14 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.findings import Finding
+from cluster.observed import SystemTraits
 from cluster.snapshot import HintCount
-from tests.tui.observed_cluster import NAMES, ObservedCluster
+from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.named_ring_text import rings_json, rings_text
 from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
 from tui.cli.text.status_text import diagnosis_key, status, status_text, summary_lines
 from tui.status.health.restarts import restart_blocker
-from tui.view.key_hashes import key_problem
+from tui.status.state.observed import key_problem
 from tui.view.murmur3 import cassandra_position
 
 A, B, C, D = NAMES
@@ -138,8 +139,12 @@ def test_key_that_no_ring_can_store_is_a_usage_error(describe) -> None:
 def test_keys_that_the_system_would_reject(
     function: str, valid: list[str], invalid: list[str]
 ) -> None:
-    assert [key for key in valid if key_problem(function, key)] == []
-    assert [key for key in invalid if not key_problem(function, key)] == []
+    cluster = ObservedCluster()
+    cluster.traits = SystemTraits(document_ids=function != "murmur3")
+    cluster.poll()
+    view, layout = cluster.view, replace(TEMPLATE, hash_function=function)
+    assert [key for key in valid if key_problem(view, layout, key)] == []
+    assert [key for key in invalid if not key_problem(view, layout, key)] == []
 
 
 def test_type_hints_ignore_case_and_spaces() -> None:

@@ -15,12 +15,13 @@ from tui.cli.text.text_layout import table
 from tui.status.state.observed import (
     availability,
     format_position,
+    key_problem,
     percent,
     place_key,
     plural,
     range_bounds,
 )
-from tui.view.key_hashes import KEY_HASHES, key_problem
+from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
 from tui.view.ring_ranges import owners_of, range_counts
 
@@ -40,9 +41,9 @@ def chosen_rings(view: ClusterView, name: str | None) -> list[ObservedRing]:
     return chosen
 
 
-def check_key(rings: Sequence[ObservedRing], key: str | None) -> None:
+def check_key(view: ClusterView, rings: Sequence[ObservedRing], key: str | None) -> None:
     """Raise CommandError if `key` is invalid for all of these rings."""
-    problems = [key_problem(ring.layout.hash_function, key) for ring in rings if key is not None]
+    problems = [key_problem(view, ring.layout, key) for ring in rings if key is not None]
     if problems and all(problems):
         raise CommandError(f"invalid --key: {problems[0]}", EXIT_USAGE)
 
@@ -53,12 +54,12 @@ def rings_json(view: ClusterView, now: int, name: str | None, key: str | None) -
     """
     rings: list[dict[str, Any]] = []
     chosen = chosen_rings(view, name)
-    check_key(chosen, key)
+    check_key(view, chosen, key)
     for ring in chosen:
         layout, entry = ring.layout, asdict(ring_status(view, now, ring))
         if key is None:
             entry["owners"] = [_range_json(ring, index) for index in range(len(layout.ends))]
-        elif not key_problem(layout.hash_function, key) and (place := place_key(layout, key)):
+        elif not key_problem(view, layout, key) and (place := place_key(layout, key)):
             entry["key"] = {
                 "key": key,
                 "position": place.position,
@@ -81,14 +82,14 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
     """
     lines: list[str] = []
     chosen = chosen_rings(view, name)
-    check_key(chosen, key)
+    check_key(view, chosen, key)
     for ring in chosen:
         status, layout = ring_status(view, now, ring), ring.layout
         state = availability(view, now, layout)
         down = frozenset[NodeId]() if state.side else state.down  # Each side has its own owners.
         lines += [*([""] if lines else []), ring_line(status, name)]
         if key is not None:
-            lines.append(_key_line(ring, key, down))
+            lines.append(_key_line(view, ring, key, down))
             continue
         counts = range_counts(layout)
         rows = [["member", "owns", plural(layout.terms.range), "view of the ring"]]
@@ -121,12 +122,12 @@ def _owners_text(owners: Sequence[NodeId], down: Container[NodeId]) -> str:
     return ", ".join(f"{name} (unavailable)" if name in down else name for name in owners) or "none"
 
 
-def _key_line(ring: ObservedRing, key: str, down: Container[NodeId]) -> str:
+def _key_line(view: ClusterView, ring: ObservedRing, key: str, down: Container[NodeId]) -> str:
     layout = ring.layout
     terms, place = layout.terms, place_key(layout, key)
     if place is None:
         return f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
-    if problem := key_problem(layout.hash_function, key):
+    if problem := key_problem(view, layout, key):
         return f"This {terms.ring} can't store the key, because {problem}."
     label = key if key.isprintable() else repr(key)
     position = format_position(layout, place.position)

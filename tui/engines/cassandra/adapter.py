@@ -19,7 +19,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.membership.members import Address, MemberState, NodeId
-from cluster.observed import PeerTraffic, RingLayout
+from cluster.observed import PeerTraffic, RingLayout, SystemTraits
 from cluster.runtime import clock
 from cluster.snapshot import EngineInfo, HintCount
 from tui.engines.addresses import parse_connect_options
@@ -54,6 +54,10 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
     info = EngineInfo(
         "Cassandra", 0, ("uptime",), suspects=False, mends=RECOVERY_NOTES, hint_unit="hint files",
         hint_delay_us=HINT_DELAY_US,
+        traits=SystemTraits(
+            fixed_owners=True, complete_findings=True, checks_quorum=True,
+            internal_prefixes=("system_",), client_only_subcodes=("client-port-closed",),
+        ),
     )  # fmt: skip
     # Gossip runs once per second, and the nodes push their changes. A login costs a bcrypt hash.
     schedule = Schedule(

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import Address, MemberState, NodeId, natural_order
-from cluster.observed import PeerTraffic, SkippedCheck
+from cluster.observed import PeerTraffic, SkippedCheck, SystemTraits
 from cluster.runtime import clock
 from cluster.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, parse_connect_options
@@ -60,7 +60,14 @@ DATABASES_LISTED: Final = 10
 
 
 class CouchAdapter(PollingAdapter[NodeReply]):
-    info = EngineInfo("CouchDB", 0, ("memory", "uptime"), suspects=False, message_unit="packets")
+    info = EngineInfo(
+        "CouchDB", 0, ("memory", "uptime"), suspects=False, message_unit="packets",
+        traits=SystemTraits(
+            fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
+            internal_prefixes=("_",), empty_subcodes=("no-databases",),
+            recovering_subcodes=("catching-up",), split_subcodes=("not-connected",),
+        ),
+    )  # fmt: skip
     schedule = Schedule(
         fast_s=0.5,
         slow_s=1.0,

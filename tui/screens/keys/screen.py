@@ -146,7 +146,7 @@ def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: 
 def _paint_replicas(frame: Frame, scene: Scene, area: Box, seen: Inspection) -> Box:
     """Paint the Replicas panel at the top of the area, and return the rest of the area."""
     ring = common_ring(scene.view.nodes, scene.now)
-    location = locate_key(ring, seen.key) if ring is not None and seen.key else None
+    location = locate_key(scene.view, ring, seen.key) if ring is not None and seen.key else None
     owners = location.replicas if location is not None else ()
     unreported = unavailable_reason(scene.view, "copies")
     summary = StatusLine(unreported, "muted") if unreported else replica_summary(seen, owners)

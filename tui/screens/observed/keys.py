@@ -14,9 +14,8 @@ from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_r
 from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_lookup
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
 from tui.screens.panels.ring_state import shorten
-from tui.status.state.observed import place_key, plural, ring_name, shown_ring
+from tui.status.state.observed import key_problem, place_key, plural, ring_name, shown_ring
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.key_hashes import key_problem
 
 _TWO_COLUMNS: Final = 100
 
@@ -64,7 +63,7 @@ def _row(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
         place_key(ring.layout, scene.followed_key),
         shown_availability(scene, ring.layout),
     )
-    if key_problem(ring.layout.hash_function, scene.followed_key):
+    if key_problem(scene.view, ring.layout, scene.followed_key):
         return (name, "title"), (f"invalid {ring.layout.terms.key}", "warn"), ("", "")
     if placed is None:
         return (name, "title"), ("unknown", "faint"), ("", "")

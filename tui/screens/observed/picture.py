@@ -40,6 +40,7 @@ from tui.status.state.observed import (
     availability,
     count_of,
     format_range,
+    key_problem,
     out_of_service,
     percent,
     place_key,
@@ -51,7 +52,6 @@ from tui.status.state.observed import (
 )
 from tui.status.state.placement import Health
 from tui.view.format import short_number, size
-from tui.view.key_hashes import key_problem
 from tui.view.ring_ranges import owners_of, range_lengths, ring_size, sample_ranges, shares
 
 PARTS: Final = 256
@@ -120,7 +120,7 @@ def marked_range(scene: Scene, layout: RingLayout) -> KeyPlacement | None:
         middle = last - (last - first) % ring_size(layout) // 2
         return KeyPlacement(middle, index, owners_of(layout, index))
     key = scene.followed_key
-    return place_key(layout, key) if key and not key_problem(layout.hash_function, key) else None
+    return place_key(layout, key) if key and not key_problem(scene.view, layout, key) else None
 
 
 @lru_cache(maxsize=32)

@@ -30,13 +30,14 @@ from tui.status.state.observed import (
     count_of,
     format_position,
     format_range,
+    key_problem,
     out_of_service,
     percent,
     plural,
     ring_name,
 )
 from tui.view.format import counted, joined
-from tui.view.key_hashes import KEY_HASHES, key_problem
+from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import (
     differing_fraction,
     owners_of,
@@ -187,7 +188,7 @@ def _paint_strip(
 
 
 def _followed_key_problem(scene: Scene, layout: RingLayout) -> str:
-    return scene.followed_key and key_problem(layout.hash_function, scene.followed_key)
+    return scene.followed_key and key_problem(scene.view, layout, scene.followed_key)
 
 
 def paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:

@@ -28,7 +28,7 @@ from tui.status.state.coverage import (
     refuses_writes,
     replicas_per_member,
 )
-from tui.status.state.system import engine_info, nodes_not_replicating
+from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import remedies
 from tui.status.text.incident_text import audit_was_early
 from tui.view.format import counted, duration, joined
@@ -227,7 +227,7 @@ def _successions(scene: Scene) -> list[tuple[int, Due]]:
     or a restart that an operator must perform.
     """
     view, now = scene.view, scene.now
-    if view.observed.rings:  # The replicas of a named ring have no master.
+    if traits_of(view.nodes).fixed_owners:
         return []
     start = {name: trouble.code for trouble in view.troubles for name in trouble.must_start}
     table = common_ring(view.nodes, now)

@@ -94,7 +94,7 @@ def key_location(scene: Scene) -> Location | None:
     """
     table = ring_state(scene).table
     key = followed_key(scene) if table is not None else ""
-    return locate_key(table, key) if table is not None and key else None
+    return locate_key(scene.view, table, key) if table is not None and key else None
 
 
 def marked_location(scene: Scene) -> Location | None:

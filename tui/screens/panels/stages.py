@@ -27,7 +27,7 @@ from tui.names import Action
 from tui.scene import Scene
 from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import DEAD, REMOVED, agreement
-from tui.status.state.system import engine_info, has_suspect_state
+from tui.status.state.system import engine_info, has_suspect_state, traits_of
 from tui.status.text.external_systems import with_advice
 from tui.status.text.incident_text import found_silent
 from tui.view.format import counted, duration, joined
@@ -113,8 +113,6 @@ SHORT_TITLES: Final[dict[StageName, str]] = {
     "one view": "Agree",
 }
 """The names of stages in a strip that is too narrow for their titles."""
-REDIS_TITLES: Final[dict[StageName, str]] = {"suspected": "PFAIL", "dead": "FAIL"}
-"""The names that Redis Cluster and Valkey use for two of the stages."""
 REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
     "hints": "hints",
     "rebuilt": "ring",
@@ -320,13 +318,9 @@ def stage_terms(scene: Scene, name: StageName) -> StageTerms:
 
 
 def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
-    """Return the display name of each recovery stage. A Redis cluster gets the names that Redis
-    uses.
-    """
-    names = [stage.name for stage in stages]
-    is_redis = engine_info(scene.view) is not None and {"suspected", "promoted"} <= {*names}
-    own_titles = REDIS_TITLES if is_redis else {}
-    return [own_titles.get(name) or TERMS[name].title for name in names]
+    """Return the display name of each recovery stage. An adapter can declare its own names."""
+    declared = dict(traits_of(scene.view.nodes).stage_titles)
+    return [declared.get(stage.name) or TERMS[stage.name].title for stage in stages]
 
 
 def stage_state(stage: IncidentStage) -> StageState:

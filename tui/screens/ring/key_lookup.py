@@ -15,6 +15,7 @@ from tui.screens.panels.ring_state import RingState, node_labels, ring_state, sh
 from tui.screens.panels.wrapping import wrap
 from tui.status.health.masters import architecture_of
 from tui.status.state.placement import Location, fallbacks, hash_tag, quorums, slot_range
+from tui.status.state.system import traits_of
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, joined
 from tui.view.text_width import text_width
@@ -195,7 +196,7 @@ def _rules(
     scene: Scene, state: RingState, ring: RingTable, location: Location
 ) -> list[tuple[str, str]]:
     """Return the terms that decide where a key is stored, each with its meaning."""
-    if ring.slots:
+    if ring.slots and traits_of(scene.view.nodes).crc16_slots:
         rules = [("slot", f"The key's CRC16 modulo {ring.slots:,}.")]
         tag = hash_tag(location.key)
         if tag != location.key:

@@ -14,7 +14,7 @@ from tui.status.health.checks import lost_disks, nodes_with_failing_api
 from tui.status.health.findings import findings
 from tui.status.state.agreement import agreement
 from tui.status.state.legacy_findings import is_legacy
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import describe, headline
 from tui.status.text.statements import long_text
 from tui.view.format import joined
@@ -107,12 +107,12 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     outlooks = [f"{finding.outlook}." for finding in view.troubles if finding.outlook][:1]
     problems = [finding for finding in view.troubles if finding.alarm] or alarms(view, now)
     if finding := next((each for each in problems if each.next_step or is_legacy(each)), None):
-        # A short step can refer to the cause, unless it names the nodes to start. The short steps of
-        # the systems with named rings are always complete.
-        stands_alone = bool(finding.must_start or view.observed.rings)
+        # A short step can refer to the cause, unless it names the nodes to start.
+        is_complete = traits_of(view.nodes).complete_findings
+        stands_alone = bool(finding.must_start) or is_complete
         steps = finding.next_step, finding.first_step, finding.short_step * stands_alone
         # While all requests succeed, the step can be to wait.
-        is_urgent = not (finding.clients_served and view.observed.rings)
+        is_urgent = not (finding.clients_served and is_complete)
         label = "Action needed" if is_urgent else "Next step"
         return [*outlooks, *_action_texts([finding.detail or headline(finding), *steps], label)]
     is_waiting = any(not incident.ended for incident in view.incidents)

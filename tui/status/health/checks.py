@@ -30,6 +30,8 @@ from tui.status.state.coverage import (
     state_of,
 )
 from tui.status.state.legacy_findings import upgrade
+from tui.status.state.observed import availability, percent, ring_title
+from tui.status.state.system import engine_info, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
 from tui.status.text.incident_text import audit_was_early
 from tui.status.text.statements import present, restate
@@ -64,6 +66,7 @@ def run_checks(
     own += check_network(view, judged)
     own += present(
         check_key_availability(view, judged, now) or check_failing_operations(view, judged, now),
+        _range_alarm(view, now),
         _no_master_alarm(view, judged, now),
         _split_alarm(view, judged, now) or _unconnected_alarm(view, judged),
         *(
@@ -100,6 +103,20 @@ def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
         summary = f"{impact}: {empty_disks_text(names)}"
         alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} lost their data"))
     return alarms
+
+
+def _range_alarm(view: ClusterView, now: int) -> Finding | None:
+    """Return an alarm about the worst named ring if one of its ranges has no quorum."""
+    if traits_of(view.nodes).checks_quorum:
+        return None
+    states = [(ring, availability(view, now, ring.layout)) for ring in view.observed.rings]
+    ring, state = max(states, key=lambda pair: pair[1].critical.fraction, default=(None, None))
+    if ring is None or state is None or not state.critical.ranges:
+        return None
+    missing = "quorum" if ring.layout.quorum else f"live {ring.layout.terms.replica}"
+    impact = f"{percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
+    nodes = tuple(sorted(state.down, key=natural_order))
+    return Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
 
 
 def _no_master_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
@@ -334,10 +351,11 @@ def check_key_availability(view: ClusterView, judged: Agreement, now: int) -> Fi
             _too_few_owners_alarm("owners-unknown", "No node reports a ring"),
             short="No node reports a ring",
         )
-    if not max(reads, writes):
+    is_unchecked = engine_info(view) is not None and not traits_of(view.nodes).checks_quorum
+    if not max(reads, writes, is_unchecked):
         return None
-    if ring.led or architecture_of(view) != "masterless":
-        below_quorum = sum(counts[: max(reads, writes)])
+    if ring.led or is_unchecked or architecture_of(view) != "masterless":
+        below_quorum = sum(counts[: max(reads, writes, 1)])
         if not below_quorum:
             return None
         share = _share_of_keys(below_quorum, ring.partitions)

@@ -6,6 +6,7 @@ from typing import Final, Literal
 
 from cluster.findings import Finding
 from tui.status.health.findings import assess
+from tui.status.state.system import traits_of
 from tui.view.model import ClusterView
 
 ClusterState = Literal[
@@ -18,7 +19,6 @@ _CRITICAL_STATES: Final[dict[ClusterState, tuple[str, ...]]] = {
     "SPLIT BRAIN": ("several-masters/all-write",),
     "NETWORK SPLIT": (
         "split", "split-sides", "several-failed/cut-off", "several-failed/split", "links-cut/partition",
-        "links-missing/not-connected",
     ),
     "UNAVAILABLE": (
         "queries-refused", "writes-refused", "too-few-owners", "master-missing/irreplaceable",
@@ -50,13 +50,16 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
         return "RECOVERING" if any(stage.state == "running" for stage in stages) else "HEALTHY"
     reported = [finding for finding in view.troubles if finding.alarm]
     codes = {finding.code for finding in reported}
+    traits = traits_of(view.nodes)
+    if any(finding.subcode in traits.split_subcodes for finding in reported):
+        present.add("split")
     for state, keys in _CRITICAL_STATES.items():
         if present.difference(codes & _REPORTED_STATES.keys()).intersection(keys):
             return state
     for code, state in _REPORTED_STATES.items():
         if code in codes:
             return state
-    if reported and reported[0].subcode == "catching-up":
+    if reported and reported[0].subcode in traits.recovering_subcodes:
         return "RECOVERING"
     if assessment.line[0].code == "check-skipped" and not assessment.findings[0].alarm:
         return "UNVERIFIED"

@@ -165,10 +165,15 @@ def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
     tone, before = with_rooms(view, now, draft.tone, draft.line)
     tone, line = add_refusals(view, now, tone, before, own)
     draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
-    if engine_info(view) is not None or case.judged.parted or len(own) < len(case.alarms):
-        return draft
     refused = next((finding for finding in own if finding.code == "too-few-owners"), None)
-    if refused is None or (describe_startup(case) and not describe_absent(case)):
+    if refused is None:
+        return draft
+    if engine_info(view) is not None:
+        is_explained = refused.subcode != "below-quorum"
+    else:
+        is_starting = describe_startup(case) and not describe_absent(case)
+        is_explained = case.judged.parted or len(own) < len(case.alarms) or is_starting
+    if is_explained:
         return draft
     return draft.preceded_by(refused, draft.lead + 1)
 

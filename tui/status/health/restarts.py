@@ -10,7 +10,7 @@ from tui.status.health.verdict import verdict
 from tui.status.health.voter_checks import awaited_founders
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, traits_of
 from tui.status.text.statements import with_verb
 from tui.view.format import counted, duration, joined
 from tui.view.model import ClusterView
@@ -29,7 +29,7 @@ def restart_blocker(view: ClusterView, now: int) -> str:
     """
     if any(alarm.subcode not in FIXED_BY_RESTARTS for alarm in alarms(view, now)):
         return verdict(view, now).whole
-    if view.observed.rings and (reason := _unfinished_recovery(view)):
+    if traits_of(view.nodes).fixed_owners and (reason := _unfinished_recovery(view)):
         return reason
     judged = agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":

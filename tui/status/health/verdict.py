@@ -18,7 +18,7 @@ from cluster.membership.members import NodeId
 from tui.status.health.checks import MEMBER_STATES, member_state_text
 from tui.status.health.findings import Assessment, assess
 from tui.status.state.agreement import agreement
-from tui.status.state.system import FIRST_POLLS_US, first_poll_at
+from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
 from tui.status.text.finding_text import describe_within
 from tui.status.text.statements import REPLICA_CODES, long_text, short_text, statement
 from tui.view.format import NAME, Span, StatusLine, duration, joined
@@ -124,7 +124,7 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
     assessment = assess(view, now)
     form = _Format(" ", ".", width, brief=True, figures=FIGURES_MAX)
     first, *others = _worth_showing(assessment)
-    if view.observed.rings and first in view.troubles:  # Its cause already has the nodes' state.
+    if traits_of(view.nodes).complete_findings and first in view.troubles:
         others = [f for f in others if f.code not in _STATES or not {*f.nodes} <= {*first.nodes}]
     parts = [_main_part(view, now, first, form), *(_render(view, now, f, form) for f in others)]
     after_first = replace(assessment, lead=max(1, assessment.lead))
@@ -184,7 +184,8 @@ def _lay_out(view: ClusterView, now: int) -> StatusLine:
 def age_text(view: ClusterView, now: int, finding: Finding) -> str:
     """Return how long an adapter's finding has lasted, or an empty string if it is new or undated."""
     # A problem that the first polls found can be much older than its start time says.
-    is_undated = 0 <= finding.since - first_poll_at(view) < FIRST_POLLS_US and view.observed.rings
+    is_early = 0 <= finding.since - first_poll_at(view) < FIRST_POLLS_US
+    is_undated = is_early and traits_of(view.nodes).complete_findings
     is_old = 0 < finding.since < now - 1_000_000
     return duration(now - finding.since) if is_old and not is_undated else ""
 

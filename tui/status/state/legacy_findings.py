@@ -20,7 +20,6 @@ _ANSWERED: Final = "All is answered; "  # verbatim
 _ONGOING: Final = re.compile(r"\bholds? ")  # verbatim
 _STEP_ENDS: Final = (" at ", ", else ")  # verbatim
 _CAUSE_END: Final = " from "  # verbatim
-_UNNOTICED: Final = "the others have not noticed yet"  # verbatim
 _FIRST_CLAUSE: Final = re.compile(r"^(?:[\w.@-]+, )*[^,]*")
 """Matches a cause up to its first comma, except for commas in a list of names."""
 _DISK_FULL: Final = "the disk is full"  # verbatim
@@ -70,13 +69,6 @@ def upgrade(finding: Finding) -> Finding:
         clients_served=finding.clients_served or impact != finding.impact,
         ongoing=finding.ongoing or _ONGOING.search(impact) is not None,
     )
-
-
-def is_unnoticed(finding: Finding) -> bool:
-    """Return whether a finding is about a failed node that its peers still consider alive."""
-    if is_legacy(finding):
-        return _UNNOTICED in finding.cause
-    return finding.subcode.endswith("-unnoticed")
 
 
 def legacy_details(finding: Finding) -> tuple[str, ...]:

@@ -23,8 +23,9 @@ from cluster.observed import (
 )
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import serves
+from tui.status.state.system import traits_of
 from tui.view.format import counted, joined
-from tui.view.key_hashes import KEY_HASHES
+from tui.view.key_hashes import KEY_HASHES, document_id_problem
 from tui.view.model import ClusterView, Memo, NodeView
 from tui.view.ring_ranges import owners_of, range_at, range_lengths, ring_size
 
@@ -142,7 +143,8 @@ def availability(
 
 def _as_replicas(view: ClusterView) -> list[NodeView]:
     """Return the nodes. A node that has only closed its client port still responds to its peers."""
-    closed = {n for t in view.troubles if t.subcode == "client-port-closed" for n in t.nodes}
+    subcodes = traits_of(view.nodes).client_only_subcodes
+    closed = {n for t in view.troubles if t.subcode in subcodes for n in t.nodes}
     return [replace(n, mute=False) if n.name in closed else n for n in view.nodes.values()]
 
 
@@ -192,9 +194,9 @@ def _availability(
     )
 
 
-def _is_internal(name: str) -> bool:
+def _is_internal(view: ClusterView, name: str) -> bool:
     """Return whether a ring holds the system's own data, such as `_users` or `system_auth`."""
-    return name.startswith(("_", "system_"))
+    return name.startswith(traits_of(view.nodes).internal_prefixes)
 
 
 def _wanted_names(view: ClusterView, name: str) -> list[str]:
@@ -214,7 +216,8 @@ def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
 
     def severity(ring: ObservedRing) -> tuple[bool, bool, bool, float, bool, bool, bool]:
         state = availability(view, now, ring.layout)
-        fails, has_user_data = state.critical.ranges > 0, not all(map(_is_internal, ring.names))
+        fails = state.critical.ranges > 0
+        has_user_data = not all(_is_internal(view, each) for each in ring.names)
         return (
             state.unserved.ranges > 0, fails, fails and has_user_data, state.critical.fraction,
             not ring.agreed, state.degraded.ranges > 0, has_user_data,
@@ -231,7 +234,7 @@ def ring_name(view: ClusterView, ring: ObservedRing, name: str = "") -> str:
     user data.
     """
     wanted = (each for each in _wanted_names(view, name) if each in ring.names)
-    return next(wanted, "") or min(ring.names, key=_is_internal)
+    return next(wanted, "") or min(ring.names, key=lambda each: _is_internal(view, each))
 
 
 def adjacent_ring(view: ClusterView, now: int, name: str, step: int) -> str:
@@ -260,6 +263,15 @@ def place_key(layout: RingLayout, key: str) -> KeyPlacement | None:
     position = function.position(key.encode(errors="surrogateescape"))
     index = range_at(layout, position)
     return KeyPlacement(position, index, owners_of(layout, index))
+
+
+def key_problem(view: ClusterView, layout: RingLayout, key: str) -> str:
+    """Return the reason why a ring can't store `key`, or an empty string."""
+    function, encoded = KEY_HASHES.get(layout.hash_function), key.encode(errors="surrogateescape")
+    if function is None:
+        return ""
+    is_document = traits_of(view.nodes).document_ids
+    return function.rejects(encoded) or (document_id_problem(encoded) if is_document else "")
 
 
 def range_bounds(layout: RingLayout, index: int) -> tuple[int, int]:

@@ -12,6 +12,7 @@ from cluster.snapshot import RingTable
 from cluster.store.ring import Ring, key_hash, partition_of
 from tui.status.state.agreement import Agreement
 from tui.status.state.coverage import serves, serving_members_by_side, side_with_most
+from tui.status.state.system import engine_info, traits_of
 from tui.view.model import ClusterView, Memo
 
 
@@ -149,13 +150,15 @@ def locate_partition(ring: RingTable, partition: int) -> Location:
     return Location(partition, tuple(ring.members[owner] for owner in ring.owners[partition]))
 
 
-def locate_key(ring: RingTable, key: str) -> Location:
-    """Compute where a key is stored, with the hash function of the cluster's own system."""
-    if ring.slots:
+def locate_key(view: ClusterView, ring: RingTable, key: str) -> Location | None:
+    """Compute where a key is stored. Return None if the system's hash function is unknown."""
+    if ring.slots and traits_of(view.nodes).crc16_slots:
         checksum = crc_hqx(hash_tag(key).encode(errors="replace"), 0)
         slot = checksum % ring.slots
         location = locate_partition(ring, slot * ring.partitions // ring.slots)
         return location._replace(key=key, hash=checksum, slot=slot)
+    if engine_info(view) is not None and ring.partitions > 1:
+        return None
     encoded = key.encode(errors="replace")
     location = locate_partition(ring, partition_of(encoded, ring.partitions))
     return location._replace(key=key, hash=key_hash(encoded))

@@ -1,5 +1,6 @@
-"""What an external system's adapter declares, and what its polls have shown.\n\nShared code asks these
-functions how a system behaves, and never infers the system from its data.
+"""What an external system's adapter declares, and what its polls have shown.
+
+Shared code calls these functions to learn how a system behaves, and never infers the system from its data.
 """
 
 from __future__ import annotations
@@ -8,11 +9,31 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.membership.members import NodeId
+from cluster.observed import SystemTraits
 from cluster.snapshot import EngineInfo, ReportedFigure
 from tui.view.model import ClusterView, NodeView
 
 FIRST_POLLS_US: Final = 5_000_000
 """Time after the first poll in which a problem can be found that began before it."""
+_DEFAULT_TRAITS: Final = SystemTraits()
+_RECORDED_TRAITS: Final = {
+    **dict.fromkeys(("etcd", "Erlang"), SystemTraits(checks_quorum=True)),
+    **dict.fromkeys(("Redis", "Valkey"), SystemTraits(
+        checks_quorum=True, crc16_slots=True, stage_titles=(("suspected", "PFAIL"), ("dead", "FAIL")),
+    )),
+    "Cassandra": SystemTraits(
+        fixed_owners=True, complete_findings=True, checks_quorum=True, internal_prefixes=("system_",),
+        client_only_subcodes=("client-port-closed",),
+    ),
+    "CouchDB": SystemTraits(
+        fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
+        internal_prefixes=("_",), empty_subcodes=("no-databases",),
+        recovering_subcodes=("catching-up",), split_subcodes=("not-connected",),
+    ),
+}  # fmt: skip
+"""The traits for recordings of release 0.2 and earlier, which store only the system's name. A new
+adapter needs no entry.
+"""
 
 
 def engine_info(view: ClusterView) -> EngineInfo | None:
@@ -23,6 +44,14 @@ def engine_info(view: ClusterView) -> EngineInfo | None:
 def engine_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
     return next((node.telling for node in nodes.values() if node.telling is not None), None)
+
+
+def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
+    """Return the declared behaviour of the system of `nodes`, or the defaults for masterless."""
+    engine = engine_info_of(nodes)
+    if engine is None:
+        return _DEFAULT_TRAITS
+    return engine.traits or _RECORDED_TRAITS.get(engine.engine, _DEFAULT_TRAITS)
 
 
 def has_suspect_state(view: ClusterView) -> bool:

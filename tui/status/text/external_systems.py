@@ -18,7 +18,7 @@ from cluster.facts import Fact, MemberChanged
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import EngineInfo, ReportedFigure, RingTable
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import describe
 from tui.view.format import Phrase, joined
 from tui.view.model import Belief, ClusterView
@@ -59,7 +59,8 @@ def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
     engine = engine_info(view)
     if engine is None or what in engine.tells or (what == "ring" and view.observed.rings):
         return ""
-    if what == "ring" and (empty := [t for t in view.troubles if t.subcode == "no-databases"]):
+    subcodes = traits_of(view.nodes).empty_subcodes
+    if what == "ring" and (empty := [t for t in view.troubles if t.subcode in subcodes]):
         return f"{empty[0].impact}."
     if what == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."

@@ -8,7 +8,7 @@ from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard
 from tui.engines.couchdb.copies import COUNT_GRACE_US, CopyState, CopyTracker, Shard
 from tui.engines.couchdb.shard_maps import ShardMap, layout_of, parse_shard_map
 from tui.status.state.observed import place_key, range_bounds
-from tui.view.key_hashes import KEY_HASHES
+from tui.view.key_hashes import KEY_HASHES, document_id_problem
 from tui.view.ring_ranges import below, owners_of
 
 
@@ -57,7 +57,7 @@ def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
 
 
 def test_illegal_document_ids_are_rejected() -> None:
-    plain, partitioned = KEY_HASHES["crc32"].rejects, KEY_HASHES["crc32-partition"].rejects
+    plain, partitioned = document_id_problem, KEY_HASHES["crc32-partition"].rejects
     ids = [
         b"a:b",
         b"_design/a",

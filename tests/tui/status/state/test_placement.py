@@ -13,6 +13,7 @@ from tui.scene import Scene
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
 from tui.status.state.placement import Health, fallbacks, hash_tag, locate_key, ring_health
+from tui.view.model import ClusterView
 
 
 def health_counts(scene: Scene) -> list[int]:
@@ -42,7 +43,8 @@ def test_key_has_the_replicas_and_fallbacks_that_the_nodes_compute() -> None:
     members = tuple(names(7))
     ring, reported = build_ring(members, 64, 3, RingConfig().load_slack), table(members)
     for key in ("cat", "quiz/room1", "käse"):
-        location = locate_key(reported, key)
+        location = locate_key(ClusterView(), reported, key)
+        assert location is not None
         assert location.partition == partition_of(key.encode(), 64)
         ranking = (*location.replicas, *fallbacks(reported, location.partition))
         assert ranking == ring.ranking(location.partition)
@@ -54,7 +56,9 @@ def test_key_has_the_replicas_and_fallbacks_that_the_nodes_compute() -> None:
 def test_redis_key_has_the_slot_that_redis_documents(key: str, slot: int) -> None:
     ring = common_ring(redis().view.nodes, redis().now)
     assert ring is not None
-    assert locate_key(ring, key).slot == slot
+    location = locate_key(redis().view, ring, key)
+    assert location is not None
+    assert location.slot == slot
 
 
 @pytest.mark.parametrize(
