@@ -1,7 +1,10 @@
 """The allow list of remote calls that masterless can send to an Erlang node.
 
-Every listed function is read-only. `erlang:statistics/1` is allowed only for items that don't reset
-a since-last-call counter. `call_bytes` is the only function that encodes a call, and it rejects
+Every function in `ALLOWED` is read-only. `erlang:statistics/1` is allowed only for items that don't
+reset a since-last-call counter. The only permitted change removes the inspector's own name from a
+hash ring (see `hash_rings`).
+
+`call_bytes` is the only function that encodes a call, and it rejects
 calls that are not on the list. `ErlangLink` sends only these calls and ticks. Calls go to `rex`,
 the server behind OTP's `rpc` module, which runs each call in a separate process.
 """
@@ -14,6 +17,15 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, ErlangRef, Pid, Term, encode_term
+from tui.engines.erlang.guard_programs import (
+    BOOT_PROGRESS,
+    LEAVE_RINGS_ON_DISCONNECT,
+    RELAYED_BOOT_PROGRESS,
+    REMOVE_NODE,
+    REPORT_BOOT_PROGRESS,
+    RING_MEMBERS,
+    RING_PREFIX,
+)
 from tui.engines.erlang.programs import PROGRAMS
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI_QUEUES, MNESIA_QUEUES, RAFT_PROCESSES
 
@@ -129,12 +141,6 @@ COPIES: Final[Term] = [
     )
 ]
 """A match specification that returns the locations and kinds of each Mnesia table's replicas."""
-RING_PREFIX: Final = "libring_"
-"""Prefix of the registered name and the ETS table of each libring ring."""
-RING_MEMBERS: Final[Term] = [
-    ((Atom("ring"), Atom("$1")), [], [(Atom("map_get"), Atom("nodes"), Atom("$1"))])
-]
-"""A match specification that returns the members of a libring ring without its tokens."""
 LOCKS_MAX: Final = 50
 """Maximum number of application locks that are read from the lock table of `global`."""
 
@@ -245,7 +251,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
 `ANYTHING`.
 """
 EVALUATE: Final = ("erl_eval", "expr", 2)
-"""The evaluator. It is allowed only for `PROGRAMS`, which contain only read-only calls."""
+"""The evaluator. It is allowed only for the read-only `PROGRAMS` and for `guard_programs`."""
 IS_FILE: Final = ("filelib", "is_regular", 1)
 SCHEMA_FILE: Final = "/schema.DAT"
 """Path suffix of Mnesia's schema file, the only file whose existence can be checked."""
@@ -382,6 +388,11 @@ def ring_members(table: Atom) -> RemoteCall:
     return RemoteCall("ets", "select", (table, RING_MEMBERS))
 
 
+def remove_from_ring(table: Atom, member: str) -> RemoteCall:
+    """Return the call that removes a member from the libring ring in an ETS table."""
+    return RemoteCall(*REMOVE_NODE[:2], (Atom(table.removeprefix(RING_PREFIX)), Atom(member)))
+
+
 LOST: Final = RemoteCall("ets", "select", (LOST_TABLE, LOST_NODES))
 
 
@@ -390,11 +401,28 @@ def program(expression: Term, variables: list[Term]) -> RemoteCall:
     return RemoteCall("erl_eval", "expr", (expression, variables))
 
 
-def is_allowed(question: RemoteCall) -> bool:
+def relayed_boot_progress(node: str) -> RemoteCall:
+    """Return the call with which a peer of `node` reads the progress of that node's boot."""
+    bindings: list[Term] = [(Atom("Node"), Atom(node)), (Atom("Report"), REPORT_BOOT_PROGRESS)]
+    return program(RELAYED_BOOT_PROGRESS, bindings)
+
+
+READ_BOOT: Final = program(BOOT_PROGRESS, [])
+WATCH_DISCONNECT: Final = program(LEAVE_RINGS_ON_DISCONNECT, [])
+
+
+def is_allowed(question: RemoteCall, inspector: str | None = None) -> bool:
+    """Return whether a call may be sent over a connection that has the node name `inspector`."""
     arguments = question.arguments
     key = (question.module, question.function, len(arguments))
     if key == EVALUATE:
-        return arguments[0] in PROGRAMS
+        match arguments:
+            case (_, [("Node", Atom() as node), _]) if question == relayed_boot_progress(node):
+                return True
+            case _:
+                return arguments[0] in PROGRAMS or question in (READ_BOOT, WATCH_DISCONNECT)
+    if key == REMOVE_NODE:
+        return arguments[1] == inspector
     if key == IS_FILE:
         suffix = [*map(ord, SCHEMA_FILE)]
         return isinstance(arguments[0], list) and arguments[0][-len(suffix) :] == suffix
@@ -412,7 +440,7 @@ def call_bytes(question: RemoteCall, myself: Pid, number: ErlangRef) -> bytes:
     Raises ForbiddenError if the call is not on the allow list, and TermError if it can't be
     encoded.
     """
-    if not is_allowed(question):
+    if not is_allowed(question, myself.node):
         raise ForbiddenError(
             f"{question.module}:{question.function} is not on the allow list of read-only calls"
         )

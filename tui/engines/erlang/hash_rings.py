@@ -1,9 +1,15 @@
-"""Detects whether a libring hash ring has taken the inspector's node as a member.
+"""Keeps the inspector's node out of an application's libring hash rings.
 
 A ring with `monitor_nodes: true` adds every node that connects, including hidden nodes, and the
 application then routes keys to a node that runs nothing. By default libring ignores names that
 start with `remsh`, so the inspector uses such a name. An application can replace that default with
 its own `node_blacklist` or `node_whitelist`, so the inspector also reads the members of each ring.
+
+Disconnecting isn't enough to leave a ring. A ring with `node_type: :visible` starts with all
+connected nodes, but never learns that a hidden node has gone. The inspector therefore removes its
+own name whenever it finds it, and checks once more before it disconnects. It can't do so if it is
+killed, or if the connection fails or times out, and a ring can also start just after the check. A
+process on the node covers those cases by repeating the check when the connection has closed.
 
 libring registers a ring's process and its ETS table under the same name, `libring_NAME`.
 """
@@ -11,12 +17,23 @@ libring registers a ring's process and its ETS table under the same name, `libri
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final
 
-from tui.engines.erlang.calls import REGISTERED, RING_PREFIX, CallAnswer, RemoteCall, ring_members
+from tui.engines.erlang.calls import (
+    REGISTERED,
+    WATCH_DISCONNECT,
+    CallAnswer,
+    RemoteCall,
+    remove_from_ring,
+    ring_members,
+)
+from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.replies import atoms, items
+from tui.engines.erlang.guard_programs import RING_PREFIX
+from tui.engines.erlang.replies import atoms, items, strip_elixir_prefix
+from tui.view.format import joined
 
 RINGS_PER_REQUEST: Final = 128
 """Number of rings read in one batch. A connection limits the number of pending calls."""
@@ -31,7 +48,7 @@ class JoinedRingError(ErlangError):
 
 
 class RingGuard:
-    """A check that detects whether a node has added this client to one of its libring hash rings."""
+    """Detects and removes this client's name in the libring hash rings of one node."""
 
     def __init__(
         self,
@@ -40,7 +57,8 @@ class RingGuard:
         call: Callable[[list[RemoteCall]], Awaitable[list[CallAnswer]]],
     ) -> None:
         self._node = node
-        self._inspector = inspector
+        self.inspector = inspector
+        """The node name of this client's connection."""
         self._call = call
         self._tables: list[Atom] = []
 
@@ -55,22 +73,54 @@ class RingGuard:
         """
         self._tables = [Atom(name) for name in atoms(registered) if name.startswith(RING_PREFIX)]
 
-    async def check(self) -> None:
-        """Raise JoinedRingError if this client has become a member of one of the node's hash rings."""
-        for start in range(0, len(self._tables), RINGS_PER_REQUEST):
-            tables = self._tables[start : start + RINGS_PER_REQUEST]
-            replies = await self._call([ring_members(table) for table in tables])
-            for table, reply in zip(tables, replies, strict=True):
-                if any(self._inspector in items(members) for members in items(reply)):
-                    raise self._joined_error(table.removeprefix(RING_PREFIX))
+    async def watch_disconnect(self) -> None:
+        """Make the node remove this client from its rings when the connection closes."""
+        await self._call([WATCH_DISCONNECT])
 
-    def _joined_error(self, ring: str) -> JoinedRingError:
+    async def check(self) -> None:
+        """Remove this client from every ring that contains it, and raise JoinedRingError if there
+        was one.
+        """
+        replies = await self._call_each(ring_members, self._tables)
+        tables = [
+            table
+            for table, reply in replies.items()
+            if any(self.inspector in items(members) for members in items(reply))
+        ]
+        if not tables:
+            return
+        results: dict[Atom, CallAnswer] = {}
+        with suppress(ErlangError):
+            results = await self._call_each(lambda t: remove_from_ring(t, self.inspector), tables)
+        raise self._joined_error(tables, [table for table in tables if results.get(table) != "ok"])
+
+    async def _call_each(
+        self, request: Callable[[Atom], RemoteCall], tables: list[Atom]
+    ) -> dict[Atom, CallAnswer]:
+        replies: list[CallAnswer] = []
+        for start in range(0, len(tables), RINGS_PER_REQUEST):
+            replies += await self._call([*map(request, tables[start : start + RINGS_PER_REQUEST])])
+        return dict(zip(tables, replies, strict=True))
+
+    def _joined_error(self, tables: list[Atom], remaining: list[Atom]) -> JoinedRingError:
+        names = sorted(strip_elixir_prefix(table.removeprefix(RING_PREFIX)) for table in tables)
+        rings = f"{'ring' if len(names) == 1 else 'rings'} {joined(names)}"
         cause = (
-            f"masterless disconnected because the libring ring {ring} on {self._node} assigned "
+            f"masterless disconnected because the libring {rings} on {self._node} assigned "
             "keys to its hidden node"
         )
+        outcome = "It has removed its name"
+        if remaining:
+            calls = "; ".join(format_removal(table, self.inspector) for table in remaining)
+            outcome = f"It could not remove its name, so run {calls} there if the name remains"
         step = (
-            "Set node_type: :visible for that ring, or add "
-            "~r/^remsh/ to its node_blacklist, and run the command again"
+            "If the ring has a node_whitelist, make it reject names that start with remsh. "
+            "Otherwise, add ~r/^remsh/ to its node_blacklist. Then run the command again"
         )
-        return JoinedRingError(f"{cause}. {step}", short=cause)
+        return JoinedRingError(f"{cause}. {outcome}. {step}", short=cause)
+
+
+def format_removal(table: str, member: str) -> str:
+    """Format the IEx call that removes a member from the ring in an ETS table."""
+    ring = Shell.ELIXIR.atom(table.removeprefix(RING_PREFIX))
+    return f"HashRing.Managed.remove_node({ring}, {Shell.ELIXIR.atom(member)})"

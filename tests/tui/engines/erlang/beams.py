@@ -109,14 +109,19 @@ class Beams:
         cookie: str = "",
         long_name: bool = True,
         interface: str = "{127,0,0,1}",
+        script_returns: bool = False,
     ) -> Beam:
-        """Start a node, and wait until it is running."""
+        """Start a node, and wait until it is running. With `script_returns`, `init` reports the
+        node as started, as it does in a release.
+        """
+        script = " ".join(SERVES.split())
+        script = f"spawn(fun() -> {script.removesuffix('.')} end)." if script_returns else script
         named = ("-name" if long_name else "-sname", name)
         process = await self._run(
             *("erl", "-noshell", *named, "-setcookie", cookie or self.cookie),
             *("-start_epmd", "false", "+S", "1:1", "+sbwt", "none", *options),
             *("-kernel", "inet_dist_use_interface", interface),
-            *("-eval", " ".join(SERVES.split())),
+            *("-eval", script),
         )
         beam = Beam(name, process)
         assert await beam.answer() == "up"

@@ -8,9 +8,12 @@ from collections.abc import Iterator, Mapping, Set
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.observed import RingLayout
+from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name
 from tui.engines.erlang.elixir.state import States, connected_pairs
+from tui.engines.erlang.guard_programs import RING_PREFIX
+from tui.engines.erlang.hash_rings import format_removal
 from tui.view.format import joined
 from tui.view.ring_ranges import differing_fraction, shares
 
@@ -90,10 +93,39 @@ def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[tupl
     for name in sorted({name for state in states.values() for name in state.rings}):
         rings = {n: state.rings[name] for n, state in sorted(states.items()) if name in state.rings}
         findings = (
-            _check_ring_agreement(name, states, rings),
+            _check_inspector_names(name, states, rings)
+            or _check_ring_agreement(name, states, rings),
             _check_ring_owners(name, states, rings, responding),
         )
         yield from ((name, finding) for finding in findings if finding)
+
+
+def _check_inspector_names(
+    name: str, states: States, rings: Mapping[NodeId, RingLayout]
+) -> Finding | None:
+    """Report the names of other masterless commands in a ring. This command removes only its own."""
+    names = {
+        node: found
+        for node, layout in rings.items()
+        if (found := [member for member in layout.members if member.startswith(INSPECTOR_PREFIXES)])
+    }
+    if not names:
+        return None
+    node, members = next(iter(names.items()))
+    nodes = [other for other in names if names[other] == members]
+    table = f"{RING_PREFIX}Elixir.{name}"
+    table = table if table in states[node].registered else f"{RING_PREFIX}{name}"
+    calls = "; ".join(format_removal(table, member) for member in members)
+    fraction = _percent(sum(map(shares(rings[node]).__getitem__, members)))
+    return Finding(
+        "queries-refused",
+        f"Ring {name} routes {fraction} of its keys to {joined(members)}",
+        "an earlier masterless command stayed in the ring",
+        tuple(nodes),
+        next_step=f"run {calls} on {', '.join(nodes)}",
+        subcode="ring-owner-inspector",
+        link="ring",
+    )
 
 
 def _check_ring_agreement(
@@ -132,19 +164,24 @@ def _check_ring_owners(
     live = responding | {peer for state in states.values() for peer in state.connected}
     for node, layout in rings.items():
         absent = [
-            member for member in layout.members if is_node_name(member) and member not in live
+            member
+            for member in layout.members
+            if is_node_name(member) and member not in live
+            if not member.startswith(INSPECTOR_PREFIXES)
         ]
         if absent:
             fraction = _percent(sum(map(shares(layout).__getitem__, absent)))
             is_hidden = states[node].hidden.issuperset(absent)
             verb, pronoun = ("is", "it") if len(absent) == 1 else ("are", "them")
             step = f"start {pronoun}, or remove {pronoun} from the ring"
+            if is_hidden:
+                step = f"remove {pronoun} from the ring, and exclude {pronoun} with node_blacklist or node_whitelist"
             return Finding(
                 "queries-refused",
                 f"Ring {name} routes {fraction} of its keys to {joined(absent)}",
                 f"{joined(absent)} {verb} {'hidden' if is_hidden else 'not connected'}",
                 tuple(absent),
-                next_step="set node_type: :visible for the ring" if is_hidden else step,
+                next_step=step,
                 subcode="ring-owner-hidden" if is_hidden else "ring-owner-absent",
                 link="ring",
             )

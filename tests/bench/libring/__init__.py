@@ -1,0 +1,1 @@
+"""A drill that restarts nodes with the real libring while masterless inspects them."""
