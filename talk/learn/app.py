@@ -154,9 +154,9 @@ class TutorialApp(MasterlessApp):
         assert lesson is not None
         self.session = LessonSession(lesson, self._new_backend())
         self.session.performance.listeners.append(
-            FactForwarder(self.facts.extend, self.reset_history)
+            FactForwarder(self.feed.facts.extend, self.reset_history)
         )
-        self.selection, self.followed_key, self._position = Selection(), "", ()
+        self.state.selection, self.keys.followed_key, self._position = Selection(), "", ()
 
     def _follow_state(self) -> None:
         """Update the dashboard to match the current lesson page.
@@ -169,7 +169,7 @@ class TutorialApp(MasterlessApp):
         position = (state.shown, state.showing_result, state.phase, state.detour)
         if position == self._position:
             return
-        self._position, self._dirty = position, True
+        self._position, self.state.dirty = position, True
         if state.phase != "running":
             self._page = 0
         if state.is_complete:
@@ -179,10 +179,15 @@ class TutorialApp(MasterlessApp):
         if state.detour:
             return
         node = control_for(state.step.action).node if state.is_open else ""
-        self.selection = replace(self.selection, selected=NodeId(node) if node else None)
+        self.state.selection = replace(
+            self.state.selection, selected=NodeId(node) if node else None
+        )
         view = shown_view(state)
-        if view is not None and view.options.get("key", self.followed_key) != self.followed_key:
-            self.follow_key(view.options["key"])
+        if (
+            view is not None
+            and view.options.get("key", self.keys.followed_key) != self.keys.followed_key
+        ):
+            self.keys.follow_key(view.options["key"])
 
     @staticmethod
     def _first_animation(lesson: Lesson) -> int:
@@ -195,16 +200,16 @@ class TutorialApp(MasterlessApp):
         # The left and right arrows still select a node while the other arrows choose an answer.
         if action in ("left", "right") and not self.in_menu and self._shows_lesson():
             super().do("next_node" if action == "right" else "previous_node")
-            self._dirty = True
+            self.state.dirty = True
         else:
             super().action_do(action)
 
     def action_restart(self) -> None:
         if self.session is not None and not self.in_menu:
-            self._requested, self._dirty = self.session.state.lesson, True
+            self._requested, self.state.dirty = self.session.state.lesson, True
 
     def do(self, action: Action) -> None:
-        if self._final_state is not None or action in ("quit", "suspend"):
+        if self.state.closing or action in ("quit", "suspend"):
             super().do(action)
         elif self.in_menu:
             self._handle_menu_key(action)
@@ -212,23 +217,23 @@ class TutorialApp(MasterlessApp):
             self.in_menu = True
         elif self._is_starting():
             self.in_menu = action == "back"
-        elif action == "back" and self.selection.screen != "home" and not self._has_sheet():
+        elif action == "back" and self.state.selection.screen != "home" and not self._has_sheet():
             super().do("home")
         elif not (self._shows_lesson() and self._handle_lesson_key(action)):
             super().do(action)
         self._follow_state()
 
     def _has_sheet(self) -> bool:
-        return self.selection.help or bool(self.selection.term) or self._pointer.marks
+        return self.state.selection.help or bool(self.state.selection.term) or self.pointer.marks
 
     def _shows_lesson(self) -> bool:
-        return self.selection.screen == "home" and not self._has_sheet()
+        return self.state.selection.screen == "home" and not self._has_sheet()
 
     def _is_starting(self) -> bool:
         session = self.session
         if session is None or self._requested is not None or session.is_starting:
             return True
-        return session.state.phase != "failed" and not is_drawable(self.view)
+        return session.state.phase != "failed" and not is_drawable(self.feed.view)
 
     def _handle_menu_key(self, action: Action) -> None:
         if action in ("next_node", "previous_node"):
@@ -238,7 +243,7 @@ class TutorialApp(MasterlessApp):
             if not self._can_resume():
                 self._requested = self.lessons[self.highlighted]
             self.in_menu = False
-            self.selection = replace(self.selection, screen="home", help=False)
+            self.state.selection = replace(self.state.selection, screen="home", help=False)
         elif action == "back":
             self.switch_program()
         elif action == "tutorial" and self.session is not None:
@@ -276,7 +281,7 @@ class TutorialApp(MasterlessApp):
             self._page -= 1
         elif action == "return":
             state.back()
-        elif action == "back" and not self.selection.filter:
+        elif action == "back" and not self.state.selection.filter:
             self.in_menu = True
         else:
             return False
@@ -284,13 +289,13 @@ class TutorialApp(MasterlessApp):
 
     def _continue(self, session: LessonSession) -> None:
         state = session.state
-        self.playback.press("live", self.live_time())
-        self.say("")
+        self.feed.playback.press("live", self.feed.live_time())
+        self.state.show_notice("")
         control = control_for(state.step.action)
         if self._page < self._pages - 1:
             self._page += 1
         elif state.next == "choose":
-            self.say(f"Not yet: {CHOOSE_FIRST}.")
+            self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
         elif state.next == "act" and control.cap != "enter":
             self._help_with(control)
         elif state.next == "finish":
@@ -306,12 +311,12 @@ class TutorialApp(MasterlessApp):
         press.
         """
         if control.node:
-            self.selection = replace(self.selection, selected=NodeId(control.node))
+            self.state.selection = replace(self.state.selection, selected=NodeId(control.node))
         if control.command:
             self.command_line.open("command")
             self.command_line.paste(control.command)
         else:
-            self.say(f"Press {control.cap} to do this step yourself.")
+            self.state.show_notice(f"Press {control.cap} to do this step yourself.")
 
     # --- painting --------------------------------------------------------------------------------
 
@@ -330,7 +335,7 @@ class TutorialApp(MasterlessApp):
             return paint_start(
                 blank, width, height, message, need.nodes if need else 1, show_count=False
             )
-        if self.selection.screen != "home" or self.selection.help or scene.term:
+        if self.state.selection.screen != "home" or self.state.selection.help or scene.term:
             frame = super().frame(scene, width, height)
             if scene.typing is None and not scene.notice and not self._has_sheet():
                 paint_way_back(frame)

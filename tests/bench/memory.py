@@ -122,15 +122,15 @@ def run_dashboard(recording: Path, minutes: int, report: Path) -> None:
                 self.exit()
                 return
             if self.elapsed_s % TAB_S == 0:
-                self.selection = replace(self.selection, screen=next(tabs))
+                self.state.selection = replace(self.state.selection, screen=next(tabs))
             self.elapsed_s += 1
-            self.facts.extend(next(seconds))
+            self.feed.facts.extend(next(seconds))
             super().tick()
             if self.elapsed_s % 60 == 0:
                 self._report()
 
         def _report(self) -> None:
-            buffer = self.playback.buffer
+            buffer = self.feed.playback.buffer
             assert buffer is not None
             line = {
                 "minute": self.elapsed_s // 60,

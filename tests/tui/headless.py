@@ -87,9 +87,9 @@ async def see_cluster(pilot: Pilot[int]) -> None:
     """Wait until the dashboard has processed all pending facts and painted the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: is_drawable(app.view) and not app.facts)
+    await see(pilot, lambda: is_drawable(app.feed.view) and not app.feed.facts)
     frames = app.frames
-    app.paint(app.live_time())
+    app.paint(app.feed.live_time())
     await see(pilot, lambda: app.frames > frames)
 
 
@@ -97,8 +97,8 @@ async def see_screen(pilot: Pilot[int], screen: ScreenName) -> None:
     """Wait until a screen is open and shows the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
-    await see(pilot, lambda: app.selection.screen == screen and is_drawable(app.view))
-    app.paint(app.live_time())
+    await see(pilot, lambda: app.state.selection.screen == screen and is_drawable(app.feed.view))
+    app.paint(app.feed.live_time())
     await pilot.pause()
 
 

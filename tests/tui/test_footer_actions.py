@@ -63,11 +63,11 @@ async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() ->
         await pilot.press("s")
         await see(pilot, lambda: hands.done == ["start n4"])
         app.do("replay")
-        player = app.playback.player
+        player = app.feed.playback.player
         assert player.spot is not None
         assert (player.spot.t, player.playing, player.speed_label) == (KILLED - LEAD_US, True, "¼×")
         await pilot.press("L")
-        assert app.playback.following
+        assert app.feed.playback.following
 
 
 async def test_r_without_a_failure_stays_live() -> None:
@@ -75,7 +75,7 @@ async def test_r_without_a_failure_stays_live() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("r")
-        assert (app.displayed_scene().notice, app.playback.following) == (NO_FAILURE, True)
+        assert (app.displayed_scene().notice, app.feed.playback.following) == (NO_FAILURE, True)
 
 
 def test_replay_in_a_recording_returns_to_where_it_started() -> None:

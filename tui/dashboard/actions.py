@@ -1,4 +1,4 @@
-"""Injects faults from the dashboard, and cuts links in clusters that the dashboard didn't start.
+"""Injects faults from the dashboard.
 
 Faults run one at a time, in order, and at most `WAITING_MAX` wait. The frame after the key press shows
 "Killing n4…", and a later frame shows the result or the reason for a rejection.
@@ -16,6 +16,8 @@ from typing import Final, Protocol
 from cluster.faults import BY_ORDER, Fault, FaultOrder
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
+from tui.dashboard.feed import FactFeed
+from tui.dashboard.state import DashboardState
 from tui.keys import is_isolated
 from tui.view.model import ClusterView
 
@@ -212,6 +214,20 @@ class FaultQueue:
         task.add_done_callback(self._tasks.discard)
 
 
+def fault_queue(state: DashboardState, feed: FactFeed, *, confirm: bool) -> FaultQueue:
+    """Return a queue that reports to a dashboard. If the user has rewound the display, the result of
+    a fault also explains how to return to the live view.
+    """
+
+    def report(result: str) -> None:
+        past = f"{result.rstrip('.')}. The display shows the past; press L to return to live."
+        state.show_notice(result if feed.playback.following else past)
+
+    return FaultQueue(
+        state.show_notice, report, ask=confirm, past=lambda: not feed.playback.following
+    )
+
+
 def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...]) -> str:
     """Return the notice to show while a fault is being injected. Repeating `pause` or `isolate`
     reverts that fault, so the wording depends on the node's state.
@@ -227,12 +243,6 @@ def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...])
     notice = notice[:1].upper() + notice[1:]
     return notice.format((" and " if fault.takes == "pair" else ", ").join(nodes)) + "…"
 
-
-# --- Link faults in an inspected cluster ----------------------------------------------------------
-
-# The dashboard never kills or pauses a process that it didn't start. It cuts a link at each end
-# that runs with --allow-faults. `undo` and exiting revert only the cuts of this dashboard, while
-# `heal` heals every cut in the cluster.
 
 UNDO_MAX: Final = 32
 """Maximum number of cuts that can be undone. Only `heal` reverts older cuts."""

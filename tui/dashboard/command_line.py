@@ -2,20 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from msgspec.structs import replace
 
-from tui.dashboard.key_operations import READ_ONLY
-from tui.dashboard.selection import open_screen
-from tui.draw.themes import AppearanceOptions
-from tui.keys import BY_ACTION
-from tui.line_editor import LINE_MAX, LineEditor, TypedLine
-from tui.names import Action
-from tui.view.key_operation import shorten
-
-if TYPE_CHECKING:
-    from tui.dashboard.app import MasterlessApp
 from tui.commands import (
     ExplainTerm,
     GetKey,
@@ -35,10 +25,28 @@ from tui.commands import (
     moment_before,
     parse_command,
 )
+from tui.dashboard.actions import FaultQueue
+from tui.dashboard.feed import FactFeed
+from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_operations import READ_ONLY
+from tui.dashboard.selection import open_screen
+from tui.dashboard.state import DashboardState
+from tui.draw.themes import AppearanceOptions
+from tui.keys import BY_ACTION
+from tui.line_editor import LINE_MAX, LineEditor, TypedLine
+from tui.names import Action
+from tui.view.key_operation import shorten
 
 TOO_LONG: Final = f"Nothing was sent, because the input exceeded {LINE_MAX} characters."
 EMPTY_KEY: Final = "Nothing was written, because the key is empty."
 EMPTY_VALUE: Final = 'Nothing was written. To write an empty value, use :put KEY "".'
+
+
+class CommandHost(Protocol):
+    """The operations of the Textual app that commands call."""
+
+    def do(self, action: Action) -> None: ...
+    def change_appearance(self, options: AppearanceOptions) -> None: ...
 
 
 class CommandLine:
@@ -46,8 +54,16 @@ class CommandLine:
     (`w`).
     """
 
-    def __init__(self, app: MasterlessApp) -> None:
-        self._app = app
+    def __init__(
+        self,
+        state: DashboardState,
+        feed: FactFeed,
+        keys: KeyControls,
+        faults: FaultQueue,
+        host: CommandHost,
+    ) -> None:
+        self._state, self._feed, self._keys, self._faults = state, feed, keys, faults
+        self._host = host
         self._editor = LineEditor(self._complete)
         self._mark_time: int | None = None
         """The time at which `m` was pressed, while the user types the mark's label."""
@@ -76,24 +92,24 @@ class CommandLine:
     def filter(self) -> str:
         """The active filter, including one that the user is still typing."""
         line = self.line
-        return line.text if line is not None and line.kind == "/" else self._app.selection.filter
+        return line.text if line is not None and line.kind == "/" else self._state.selection.filter
 
     def open(self, action: Action) -> None:
         """Open the input line for the shortcut that was pressed. For a filter, the line starts with
         the current filter text.
         """
         self._mark_time, self._truncated, self._write_key = None, False, ""
-        if action == "write" and self._app.operations.store is None:
-            self._app.say(READ_ONLY)
+        if action == "write" and self._keys.operations.store is None:
+            self._state.show_notice(READ_ONLY)
         elif action == "write":
             self._prompt.open(":")
         elif action == "command":
             self._editor.open(":")
         elif action == "mark":
-            self._mark_time = self._app.displayed_scene().now
+            self._mark_time = self._feed.displayed_moment()[1]
             self._editor.open(":", "mark ")  # verbatim
         else:
-            self._editor.open("/", self._app.selection.filter)
+            self._editor.open("/", self._state.selection.filter)
 
     def key(self, key: str, character: str | None) -> None:
         self._note_overflow(character or "")
@@ -112,11 +128,11 @@ class CommandLine:
     def _answer_prompt(self, text: str) -> None:
         key, self._write_key = self._write_key, ""
         if self._truncated:
-            self._app.say(TOO_LONG)
+            self._state.show_notice(TOO_LONG)
         elif key and text:
-            self._app.submit("put", key, text)
+            self._keys.submit("put", key, text)
         elif key or not text.strip():
-            self._app.say(EMPTY_VALUE if key else EMPTY_KEY)
+            self._state.show_notice(EMPTY_VALUE if key else EMPTY_KEY)
         else:
             self._write_key = text.strip()
             self._prompt.open(":")
@@ -140,84 +156,86 @@ class CommandLine:
         """Run a command, or show why it is invalid."""
         if not line.strip():
             return
-        app = self._app
-        acting = app.faults.busy or app.faults.awaits_confirmation
-        if self._last_notice and not acting and app.displayed_scene().notice == self._last_notice:
-            app.say("")  # The previous command's notice must not look like this command's result.
+        acting = self._faults.busy or self._faults.awaits_confirmation
+        if self._last_notice and not acting and self._state.notice == self._last_notice:
+            self._state.show_notice(
+                ""
+            )  # The previous command's notice must not look like this command's result.
         try:
             if self._truncated:
                 raise InvalidCommandError(TOO_LONG)
-            self._execute(parse_command(line, app.displayed_scene().view))
+            self._execute(parse_command(line, self._feed.displayed_moment()[0]))
         except InvalidCommandError as error:
-            app.say(str(error))
-        self._last_notice = app.displayed_scene().notice
+            self._state.show_notice(str(error))
+        self._last_notice = self._state.notice
 
     def _complete(self, line: str) -> tuple[str, ...]:
-        own = self._app.faults.injector is not None
-        return completions(line, self._app.displayed_scene().view, own=own)
+        own = self._faults.injector is not None
+        return completions(line, self._feed.displayed_moment()[0], own=own)
 
     def _set_filter(self, text: str) -> None:
-        self._app.selection = replace(self._app.selection, filter=text)
+        self._state.selection = replace(self._state.selection, filter=text)
 
     def _execute(self, command: ParsedCommand) -> None:
-        app = self._app
         match command:
             case PressKey(action):
                 self._press(action)
             case InjectFault(order, nodes, amount):
-                app.faults.do(order, app.view, *nodes, amount=amount)
+                self._faults.do(order, self._feed.view, *nodes, amount=amount)
             case ShowNode(node):
-                app.selection = replace(open_screen(app.selection, "node"), selected=node)
+                self._state.selection = replace(
+                    open_screen(self._state.selection, "node"), selected=node
+                )
             case ShowRoom(room):
-                app.selection = replace(app.selection, screen="rooms", room=room, help=False)
+                self._state.selection = replace(
+                    self._state.selection, screen="rooms", room=room, help=False
+                )
             case ShowKey() | PutKey() | GetKey():
                 self._use_key(command)
             case ExplainTerm(word):
-                app.explain_term(word)
+                self._state.selection = replace(self._state.selection, term=word, help=False)
             case SeekTo(second):
                 self._seek(second)
             case SetSpeed(times):
-                app.say(self._set_speed(times))
+                self._state.show_notice(self._set_speed(times))
             case SetFilter(text):
                 self._set_filter(text)
             case MarkMoment(word):
-                at = self._mark_time if self._mark_time is not None else app.displayed_scene().now
-                app.say(app.playback.note(at, word))
+                at = (
+                    self._mark_time
+                    if self._mark_time is not None
+                    else self._feed.displayed_moment()[1]
+                )
+                self._state.show_notice(self._feed.playback.note(at, word))
             case AppearanceOptions():
-                app.change_appearance(command)
+                self._host.change_appearance(command)
 
     def _use_key(self, command: ShowKey | PutKey | GetKey) -> None:
-        app = self._app
         if isinstance(command, PutKey):
-            app.submit("put", command.key, command.value)
+            self._keys.submit("put", command.key, command.value)
         elif isinstance(command, GetKey):
-            app.submit("get", command.key)
+            self._keys.submit("get", command.key)
         else:
-            app.selection = open_screen(app.selection, "key")
-            app.follow_key(command.key)
+            self._state.selection = open_screen(self._state.selection, "key")
+            self._keys.follow_key(command.key)
 
     def _seek(self, second: float) -> None:
-        app = self._app
-        now = app.live_time()
-        if notice := app.playback.seek(
-            moment_before(second, now, app.displayed_scene().zone_us), now
-        ):
-            app.say(notice)
+        now = self._feed.live_time()
+        if notice := self._feed.playback.seek(moment_before(second, now, self._state.zone_us), now):
+            self._state.show_notice(notice)
 
     def _press(self, action: Action) -> None:
         """Run the action of a keyboard shortcut. If the shortcut belongs to the Messages tab,
         switch to that tab first.
         """
-        app = self._app
-        if BY_ACTION[action].screens[0] == "flow" and app.selection.screen != "flow":
-            app.selection = replace(app.selection, screen="flow", help=False)
-        app.do(action)
+        if BY_ACTION[action].screens[0] == "flow" and self._state.selection.screen != "flow":
+            self._state.selection = replace(self._state.selection, screen="flow", help=False)
+        self._host.do(action)
 
     def _set_speed(self, times: float) -> str:
         """Set the simulation speed if a live simulation is displayed. Otherwise, set the playback
         speed.
         """
-        app = self._app
-        if app.clockwork is not None and app.playback.following:
-            return app.clockwork.turn(times)
-        return app.playback.pace(times, app.live_time())
+        if self._feed.simulation is not None and self._feed.playback.following:
+            return self._feed.simulation.turn(times)
+        return self._feed.playback.pace(times, self._feed.live_time())

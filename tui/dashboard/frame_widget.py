@@ -176,6 +176,13 @@ class FrameView(Widget):
         self._strips.clear()
         self._repaint()
 
+    def screenshot(self, title: str) -> str:
+        """Return the screen as an SVG image."""
+        self.styled = True
+        svg = self.app.export_screenshot(title=title)
+        self.styled = False
+        return svg
+
     # --- Escape sequences --------------------------------------------------------------------------
 
     def _render_row(self, y: int) -> str:

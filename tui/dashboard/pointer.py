@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
 from tui.draw.frame import Button, Frame, Hit, Jump, TimeRange, WordToExplain
 from tui.names import Action, ScreenName
 from tui.recording.timeline import Player
-from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.status.details.key_detail import KEY_TARGET, key_in_facts
 from tui.status.stories.story import StoryTopic
 
 if TYPE_CHECKING:
-    from tui.dashboard.app import MasterlessApp
     from tui.screens.sheets.explanation import ExplainedWord
-from typing import Final
 
+from collections.abc import Callable
+
+from tui.dashboard.compare_player import ComparePlayer
+from tui.dashboard.feed import FactFeed
+from tui.dashboard.key_controls import KeyControls
 from tui.dashboard.selection import (
     PAGE_ROWS,
     TRAIL_MAX,
@@ -28,6 +30,8 @@ from tui.dashboard.selection import (
     after_click,
     open_screen,
 )
+from tui.dashboard.state import DashboardState
+from tui.scene import Scene
 
 NO_WAY_BACK: Final = "There is no link to return from. Tab focuses a link, and enter follows it."
 _PAGED = ("events", "applications", "rooms", "recovery")
@@ -46,8 +50,16 @@ class Pointer:
     has the focus, and which links the user has followed.
     """
 
-    def __init__(self, app: MasterlessApp) -> None:
-        self._app = app
+    def __init__(
+        self,
+        state: DashboardState,
+        feed: FactFeed,
+        keys: KeyControls,
+        compare: ComparePlayer,
+        perform: Callable[[Action], None],
+    ) -> None:
+        self._state, self._feed, self._keys, self._compare = state, feed, keys, compare
+        self._perform = perform
         self._focus: Jump | None = None
         self._focus_index = 0
         """The index of the focused link, which is used if that link disappears."""
@@ -89,7 +101,7 @@ class Pointer:
         for hit in jumps if self._focus is not None else ():
             focused = hit if hit.target == self._focus else focused
             frame.mark(hit, "focus" if hit is focused else "link")
-        if (self._explaining or focused is not None) and not self._app.selection.help:
+        if (self._explaining or focused is not None) and not self._state.selection.help:
             self._paint_explanation(frame, focused)
         return frame
 
@@ -102,7 +114,7 @@ class Pointer:
 
         if self._scene is None:
             return
-        screen = self._app.selection.screen
+        screen = self._state.selection.screen
         self._words = words = explanation.words_of(frame, screen)
         for y in range(1, body_box(frame.width, frame.height).bottom) if self._explaining else ():
             frame.hit(0, y, frame.width, 1, WordToExplain(-1, y))
@@ -158,16 +170,16 @@ class Pointer:
                 self._return()
             case "node" | "run" if self._focus is not None:
                 self.follow(self._focus)
-            case "only" if self._app.selection.screen == "key":
+            case "only" if self._state.selection.screen == "key":
                 self._show_key_messages()
             case "back" if self._focus is not None:
                 self._focus = None
             case "back" if self._escape_returns():
                 self._return()
-            case "next_node" | "previous_node" | "older" | "newer" if self._app.selection.help:
+            case "next_node" | "previous_node" | "older" | "newer" if self._state.selection.help:
                 rows = PAGE_ROWS if action in ("older", "newer") else 1
                 self._scroll(-rows if action in ("older", "previous_node") else rows)
-            case "older" | "newer" if self._app.selection.screen in _PAGED:
+            case "older" | "newer" if self._state.selection.screen in _PAGED:
                 self._scroll(-PAGE_ROWS if action == "older" else PAGE_ROWS)
             case _:
                 self._focus = None
@@ -183,29 +195,28 @@ class Pointer:
         """Return whether Escape should go back to the screen from which the last link was followed.
         This requires that the link's target screen is still displayed, with no help or filter open.
         """
-        selection = self._app.selection
+        selection = self._state.selection
         closed = not selection.help and not selection.filter
         return closed and bool(self._trail) and self._trail[-1].landed == selection.screen
 
     def follow(self, jump: Jump) -> None:
-        app = self._app
         self._focus = None
         self._remember(jump.screen)
-        destination = open_screen(app.selection, jump.screen)
+        destination = open_screen(self._state.selection, jump.screen)
         node, room = jump.node or destination.selected, jump.room or destination.room
-        app.selection = replace(destination, selected=node, room=room, scroll=0)
-        notice = app.playback.seek(jump.at, app.live_time()) if jump.at else ""
-        app.say(notice or f"{jump.description}; backspace returns")
+        self._state.selection = replace(destination, selected=node, room=room, scroll=0)
+        notice = self._feed.playback.seek(jump.at, self._feed.live_time()) if jump.at else ""
+        self._state.show_notice(notice or f"{jump.description}; backspace returns")
 
     def _remember(self, landed: ScreenName) -> None:
-        here = VisitedPlace(self._app.selection, self._app.playback.player, landed)
+        here = VisitedPlace(self._state.selection, self._feed.playback.player, landed)
         self._trail = [*self._trail, here][-TRAIL_MAX:]
 
     def click(self, hit: Hit, x: int) -> None:
-        app, target = self._app, hit.target
+        target = hit.target
         match target:
             case Button(action):
-                app.do(action)
+                self._perform(action)
             case TimeRange():
                 self._seek(target.at(x - hit.x, hit.width))
             case Jump() if self._explaining:
@@ -213,58 +224,64 @@ class Pointer:
             case WordToExplain(_, y):
                 nearest = [word for word in self._words if word.y == y]
                 if not nearest:
-                    app.say("This line has no term to explain. Press tab for the next term.")
+                    self._state.show_notice(
+                        "This line has no term to explain. Press tab for the next term."
+                    )
                     return
                 self._focus = None
                 self._word = min(nearest, key=lambda w: max(w.x - x, x - w.x - w.width + 1, 0))
             case Jump():
                 self.follow(target)
             case str() if target.startswith(KEY_TARGET):
-                app.follow_key(target.removeprefix(KEY_TARGET))
+                self._keys.follow_key(target.removeprefix(KEY_TARGET))
             case str():
-                if not app.press_schedule(target):
-                    view, _ = app.playback.moment(app.view, app.live_time())
-                    app.selection = after_click(app.selection, target, view)
+                if not self.select_schedule(target):
+                    view, _ = self._feed.displayed_moment()
+                    self._state.selection = after_click(self._state.selection, target, view)
+
+    def select_schedule(self, name: str) -> bool:
+        """Select a schedule on the Compare tab. Return False if no schedule has this name."""
+        return self._state.selection.screen == "compare" and self._compare.choose(name)
 
     def scroll_wheel(self, hit: Hit | None, step: int) -> None:
         """Handle the mouse wheel. Over the timeline, the wheel moves the playback position.
         Elsewhere, it scrolls or changes the selection.
         """
         if hit is not None and isinstance(hit.target, TimeRange):
-            playback, now = self._app.playback, self._app.live_time()
-            _, here = playback.moment(self._app.view, now)
+            playback, now = self._feed.playback, self._feed.live_time()
+            _, here = playback.moment(self._feed.view, now)
             line = playback.line(now)
             self._seek(here + step * max(1, (line.end - line.begin) // WHEEL_SHARE))
-        elif self._frame.scroll_max or self._app.selection.scroll:
+        elif self._frame.scroll_max or self._state.selection.scroll:
             self._scroll(step * WHEEL_ROWS)
-        elif not self._app.selection.help:
-            self._app.do("next_node" if step > 0 else "previous_node")
+        elif not self._state.selection.help:
+            self._perform("next_node" if step > 0 else "previous_node")
 
     def _seek(self, t: int) -> None:
-        playback, now = self._app.playback, self._app.live_time()
+        playback, now = self._feed.playback, self._feed.live_time()
         if not playback.timeline.count:
             return
         if playback.timeline.growing and t >= now:
-            self._app.do("live")
+            self._perform("live")
             return
         notice = playback.seek(t, now)
         if notice:
-            self._app.say(notice)
+            self._state.show_notice(notice)
 
     def _scroll(self, rows: int) -> None:
         """Scroll the current screen by `rows`. Logs measure their scroll offset from the bottom.
         All other screens measure it from the top.
         """
-        selection = self._app.selection
+        selection = self._state.selection
         by = rows if selection.help or selection.screen in _PAGED[1:] else -rows
         scroll = min(max(0, selection.scroll + by), self._frame.scroll_max)
-        self._app.selection = replace(selection, scroll=scroll)
+        self._state.selection = replace(selection, scroll=scroll)
 
     def _move_focus(self, step: int) -> None:
         jumps = self._jumps
         if not jumps:
             self._focus = None
-            self._app.say("This screen has no links.")
+            self._state.show_notice("This screen has no links.")
             return
         if self._focus in jumps:
             index = (jumps.index(self._focus) + step) % len(jumps)
@@ -273,26 +290,25 @@ class Pointer:
         else:  # The focused link has disappeared, so the link at its position is next.
             index = min(self._focus_index, len(jumps) - 1)
         self._focus, self._focus_index = jumps[index], index
-        self._app.say(f"enter: {self._focus.description}; tab: next link; esc: cancel")
+        self._state.show_notice(f"enter: {self._focus.description}; tab: next link; esc: cancel")
 
     def _show_key_messages(self) -> None:
         """Open the Messages tab, and show the reads and writes of the selected key."""
-        key = self._app.inspector.seen.key
+        key = self._keys.inspector.seen.key
         if not key:
-            self._app.say("No key is selected yet. Press / to find a key.")
+            self._state.show_notice("No key is selected yet. Press / to find a key.")
             return
-        selection = self._app.selection
+        selection = self._state.selection
         look = replace(
             selection.look, story=None, step=None, only=StoryTopic("operation", key_in_facts(key))
         )
         self._remember("flow")
-        self._app.selection = replace(selection, screen="flow", look=look, help=False)
+        self._state.selection = replace(selection, screen="flow", look=look, help=False)
 
     def _return(self) -> None:
         if not self._trail:
-            self._app.say(NO_WAY_BACK)
+            self._state.show_notice(NO_WAY_BACK)
             return
         place = self._trail.pop()
-        app = self._app
-        app.selection = replace(place.selection, filter=app.selection.filter)
-        app.playback.restore_player(place.player)
+        self._state.selection = replace(place.selection, filter=self._state.selection.filter)
+        self._feed.playback.restore_player(place.player)

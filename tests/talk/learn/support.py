@@ -126,9 +126,9 @@ class Reader:
                 handled.clear()
                 app.screen.call_later(app.call_later, handled.set)
                 await handled.wait()
-        await self.until(lambda: not (app.faults.busy or app.operations.busy))
+        await self.until(lambda: not (app.faults.busy or app.keys.operations.busy))
         await self.until(
-            lambda: app.in_menu or "Step " in self.screen or app.selection.screen != "home"
+            lambda: app.in_menu or "Step " in self.screen or app.state.selection.screen != "home"
         )
         await self.until(lambda: app.in_menu or self.state.next != "wait")
 

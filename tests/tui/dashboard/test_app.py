@@ -48,7 +48,7 @@ async def test_every_screen_shows_at_every_size(size: tuple[int, int]) -> None:
         for key, screen in (("1", "home"), ("3", "matrix"), ("5", "recovery"), ("2", "ring")):
             await pilot.press(key)
             await see_screen(pilot, screen)
-            assert app.selection.screen == screen
+            assert app.state.selection.screen == screen
 
 
 async def test_startup_screen_shows_the_node_that_it_waits_for() -> None:
@@ -60,7 +60,7 @@ async def test_startup_screen_shows_the_node_that_it_waits_for() -> None:
 
     app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_text(pilot, startup_progress(app.options, app.view))
+        await see_text(pilot, startup_progress(app.options, app.feed.view))
         assert "n1" in shown(app)
 
 
@@ -81,9 +81,9 @@ async def test_parentheses_cycle_through_the_screens() -> None:
         await see_screen(pilot, "ring")
         for _ in TAB_DIGITS:
             await pilot.press("right_parenthesis")
-        assert app.selection.screen == "ring"
+        assert app.state.selection.screen == "ring"
         await pilot.press("left_parenthesis")
-        assert app.selection.screen == "home"
+        assert app.state.selection.screen == "home"
 
 
 async def test_arrows_select_a_node_and_escape_deselects_it() -> None:
@@ -91,14 +91,14 @@ async def test_arrows_select_a_node_and_escape_deselects_it() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("down")
-        assert app.selection.selected == "n1"
+        assert app.state.selection.selected == "n1"
         await pilot.press("up")
-        assert app.selection.selected == "n5"
+        assert app.state.selection.selected == "n5"
         await pilot.press("n", "right", "N")
-        assert app.selection.selected == "n1"
+        assert app.state.selection.selected == "n1"
         await pilot.press("1", "escape")
-        assert app.selection.selected is None
-        assert app.selection.screen == "home"
+        assert app.state.selection.selected is None
+        assert app.state.selection.screen == "home"
 
 
 async def test_enter_opens_a_node_and_escape_returns() -> None:
@@ -107,12 +107,12 @@ async def test_enter_opens_a_node_and_escape_returns() -> None:
         await see_cluster(pilot)
         await pilot.press("enter")
         await see_screen(pilot, "node")
-        assert app.selection.selected == "n1"
+        assert app.state.selection.selected == "n1"
         await pilot.press("down")
-        await see(pilot, lambda: app.selection.selected == "n2")
+        await see(pilot, lambda: app.state.selection.selected == "n2")
         await pilot.press("escape")
         await see_screen(pilot, "ring")
-        assert app.selection.selected == "n2"
+        assert app.state.selection.selected == "n2"
         await pilot.press("enter", "right_parenthesis")
         await see_screen(pilot, "matrix")
 
@@ -122,17 +122,17 @@ async def test_key_prompt_takes_letters_as_text_and_not_as_shortcuts() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("K")
-        await see(pilot, lambda: app.inspector.typing and "q quit" not in shown(app))
+        await see(pilot, lambda: app.keys.inspector.typing and "q quit" not in shown(app))
         await pilot.press("q", "k", "1", "backspace", "colon", "7")
         await see_text(pilot, "qk:7")
         await pilot.press("enter")
         await see_screen(pilot, "key")
-        assert app.inspector.seen.key == "qk:7"
+        assert app.keys.inspector.seen.key == "qk:7"
         await pilot.press("1")
         await see_screen(pilot, "home")
         await pilot.press("9", "slash", "x", "escape", "escape")
         await see_screen(pilot, "home")
-    assert app.selection.selected is None
+    assert app.state.selection.selected is None
 
 
 async def test_click_selects_a_node_and_a_second_click_opens_it() -> None:
@@ -142,10 +142,10 @@ async def test_click_selects_a_node_and_a_second_click_opens_it() -> None:
         lines = shown(app).splitlines()
         y = next(y for y, line in enumerate(lines) if " n3 " in line[20:60])
         await pilot.click(FrameView, offset=(lines[y].index(" n3 ") + 2, y))
-        await see(pilot, lambda: app.selection.selected == "n3")
+        await see(pilot, lambda: app.state.selection.selected == "n3")
         await pilot.click(FrameView, offset=(lines[y].index(" n3 ") + 2, y))
         await see_screen(pilot, "node")
-        assert app.selection.selected == "n3"
+        assert app.state.selection.selected == "n3"
 
 
 async def test_fault_shortcut_acts_at_once_and_reports_the_result() -> None:
@@ -154,7 +154,7 @@ async def test_fault_shortcut_acts_at_once_and_reports_the_result() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("k")
-        await see_notice(pilot, app.selection.selected or "a node is selected")
+        await see_notice(pilot, app.state.selection.selected or "a node is selected")
         assert not app.faults.busy
         await pilot.press("escape", "up", "up", "k")
         await see_notice(pilot, FAULTS["kill"].doing.format("n4").capitalize())
@@ -174,7 +174,7 @@ async def test_rejected_fault_shows_the_reason() -> None:
     app = dashboard(DEAD, hands)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
-        app.selection = type(app.selection)(screen="ring", selected=N4)
+        app.state.selection = type(app.state.selection)(screen="ring", selected=N4)
         await see_text(pilot, "s start n4")
         await see_cluster(pilot)
         assert "k kill" not in shown(app)
@@ -205,7 +205,7 @@ async def test_read_only_dashboard_offers_no_faults() -> None:
         await pilot.press("k")
         await see_notice(pilot, READ_ONLY_VIEW)
         await pilot.press("question_mark")
-        await see(pilot, lambda: app.selection.help)
+        await see(pilot, lambda: app.state.selection.help)
         await see_cluster(pilot)
         assert help_text(BY_ACTION["explain"], app.displayed_scene(), "ring") in shown(app)
         assert help_text(BY_ACTION["kill"], app.displayed_scene(), "ring") not in shown(app)
@@ -238,7 +238,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
         assert not missing, "keys of home that its sheet does not list"
         await pilot.press("escape")
         await see(pilot, lambda: "Main shortcuts" not in shown(app))
-        assert app.selection.screen == "home"
+        assert app.state.selection.screen == "home"
 
 
 async def test_freezing_stops_the_display_while_facts_keep_arriving() -> None:
@@ -260,14 +260,14 @@ async def test_freezing_stops_the_display_while_facts_keep_arriving() -> None:
         await pilot.press("space")
         await see_text(pilot, "FROZEN")
         gate.set()
-        await see(pilot, lambda: app.view.at > KILLED + 1_000_000)
+        await see(pilot, lambda: app.feed.view.at > KILLED + 1_000_000)
         await pilot.press("down")
         await see_cluster(pilot)
         assert app.displayed_scene().view.at <= QUIET
         assert "L " in shown(app).splitlines()[-1]
         await pilot.press("L")
         await see(pilot, lambda: "FROZEN" not in shown(app))
-        assert app.displayed_scene().view is app.view
+        assert app.displayed_scene().view is app.feed.view
 
 
 async def test_screen_shows_not_live_when_the_source_ends() -> None:
@@ -350,13 +350,13 @@ async def test_view_stops_updating_after_quit() -> None:
     hands.stop = stop  # type: ignore[method-assign]
     app = dashboard(hands=hands)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see(pilot, lambda: bool(app.view.nodes) and not app.facts)
+        await see(pilot, lambda: bool(app.feed.view.nodes) and not app.feed.facts)
         await pilot.press("q")
-        before = app.view
-        app.facts.extend(fact for fact in story() if QUIET < fact.at <= DEAD)
+        before = app.feed.view
+        app.feed.facts.extend(fact for fact in story() if QUIET < fact.at <= DEAD)
         await see_text(pilot, STOPPING)
         await pilot.pause(0.1)
-        assert app.view is before
+        assert app.feed.view is before
         stopping.set()
 
 
@@ -379,7 +379,7 @@ async def test_compare_screen_selects_schedules_and_injects_no_fault() -> None:
         await see_cluster(pilot)
         await pilot.press("7", "up")
         await see_text(pilot, "▸pause-master")
-        assert app.selection.selected is None
+        assert app.state.selection.selected is None
         await pilot.press("k")
         await see_text(pilot, NO_FAULTS_HERE)
         await pilot.press("question_mark")
@@ -387,7 +387,7 @@ async def test_compare_screen_selects_schedules_and_injects_no_fault() -> None:
         assert help_text(BY_ACTION["next_node"], app.displayed_scene(), "compare") in shown(app)
         assert help_text(BY_ACTION["kill"], app.displayed_scene(), "compare") not in shown(app)
         await pilot.press("escape", "escape")
-        assert app.selection.screen == "home"
+        assert app.state.selection.screen == "home"
     assert hands.done == ["stop"] or hands.done == []
 
 
@@ -399,7 +399,7 @@ async def test_y_copies_the_selection_in_command_line_form() -> None:
         await see_text(pilot, NOTHING_TO_COPY)
         await pilot.press("down", "y")
         await see(pilot, lambda: bool(app.clipboard))
-        node = app.view.nodes[NodeId("n1")]
+        node = app.feed.view.nodes[NodeId("n1")]
         assert app.clipboard == (node.window or "n1")
         await see_notice(pilot, app.clipboard)
 
@@ -412,7 +412,7 @@ async def test_notices_that_contain_data_have_this_wording() -> None:
         await see_cluster(pilot)
         app.do("kill")
         assert app.displayed_scene().notice == (
-            f"Selected {app.selection.selected}. Press k again to kill it, or select another node."
+            f"Selected {app.state.selection.selected}. Press k again to kill it, or select another node."
         )
         app.do("back")
         app.do("next_node")

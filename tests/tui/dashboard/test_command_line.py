@@ -33,7 +33,7 @@ async def test_command_is_typed_completed_and_executed() -> None:
         await see_screen(pilot, "matrix")
         await pilot.press("colon", *letters("node n2"), "enter")
         await see_screen(pilot, "node")
-        assert app.selection.selected == "n2"
+        assert app.state.selection.selected == "n2"
 
 
 @pytest.mark.wording
@@ -44,7 +44,7 @@ async def test_letters_in_a_command_do_not_trigger_shortcuts() -> None:
         await see_cluster(pilot)
         await pilot.press("down", "colon", *letters("q k 3 a"))
         await see_text(pilot, ":q k 3 a")
-        assert app.selection.screen == "ring"
+        assert app.state.selection.screen == "ring"
         await pilot.press("escape")
         await see_text(pilot, "k kill")
         assert hands.done == []
@@ -84,7 +84,7 @@ async def test_filter_applies_while_typed_and_persists_across_screens() -> None:
         await see_text(pilot, "demo   /n4")
         await pilot.press("escape")
         await see(pilot, lambda: app.displayed_scene().filter == "")
-        assert app.selection.filter == ""
+        assert app.state.selection.filter == ""
 
 
 async def test_escape_in_the_filter_prompt_clears_the_filter() -> None:
@@ -93,7 +93,7 @@ async def test_escape_in_the_filter_prompt_clears_the_filter() -> None:
         await see_cluster(pilot)
         await pilot.press("slash", "x", "q", "escape")
         await see(pilot, lambda: app.displayed_scene().filter == "")
-        assert app.selection.filter == ""
+        assert app.state.selection.filter == ""
 
 
 async def test_at_command_seeks_to_a_time() -> None:
@@ -119,13 +119,13 @@ async def test_theme_mono_command_removes_colour() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "● alive")
-        assert app.appearance.depth == "truecolor"
+        assert app.state.appearance.depth == "truecolor"
         await pilot.press("colon", *letters("theme mono"), "enter")
-        await see(pilot, lambda: app.appearance.depth == "none")
+        await see(pilot, lambda: app.state.appearance.depth == "none")
         styles = [s.style for s in app.query_one(FrameView).render_line(1)]
         assert all(style and style.color and style.color.is_default for style in styles)
         await pilot.press("colon", *letters("theme dark"), "enter")
-        await see(pilot, lambda: app.appearance.depth == "truecolor")
+        await see(pilot, lambda: app.state.appearance.depth == "truecolor")
 
 
 async def test_key_immediately_after_a_command_is_a_shortcut() -> None:
@@ -135,7 +135,7 @@ async def test_key_immediately_after_a_command_is_a_shortcut() -> None:
         for key in ("colon", *"matrix", "enter", "1"):
             app.post_message(Key(key, {"colon": ":", "enter": "\r"}.get(key, key)))
         await see_screen(pilot, "home")
-        assert app.selection.screen == "home"
+        assert app.state.selection.screen == "home"
 
 
 @pytest.mark.slow
@@ -162,9 +162,9 @@ async def test_command_keeps_the_notice_of_a_pending_fault() -> None:
         await see_cluster(pilot)
         await pilot.press("colon", *letters("kill n3"), "enter")
         killing = await see_notice(pilot, "n3")
-        before = app.appearance
+        before = app.state.appearance
         await pilot.press("colon", *letters("theme light"), "enter")
-        await see(pilot, lambda: killing in shown(app) and app.appearance != before)
+        await see(pilot, lambda: killing in shown(app) and app.state.appearance != before)
         hands.go.set()
 
 
@@ -175,4 +175,6 @@ async def test_line_feed_submits_a_line_like_enter() -> None:
         await pilot.press("colon", *letters("matrix"), "ctrl+j")
         await see_screen(pilot, "matrix")
         await pilot.press("9", "slash", *letters("room"), "ctrl+j")
-        await see(pilot, lambda: not app.inspector.typing and app.inspector.seen.key == "room")
+        await see(
+            pilot, lambda: not app.keys.inspector.typing and app.keys.inspector.seen.key == "room"
+        )

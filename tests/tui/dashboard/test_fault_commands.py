@@ -49,7 +49,7 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
         assert app.faults.awaits_confirmation
         await pilot.press("2")
         await see_text(pilot, CANCELLED)
-        assert app.selection.screen == "home", "the answer is no key besides"
+        assert app.state.selection.screen == "home", "the answer is no key besides"
         await pilot.press("i", "y")
         await see(pilot, lambda: hands.done == ["isolate n1"])
         await pilot.press("u")
@@ -72,7 +72,7 @@ async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prom
         await see_cluster(pilot)
         await pilot.press("down")
         for key in ("k", "s", "p", "a"):
-            app.say("")
+            app.state.show_notice("")
             await pilot.press(key)
             await see_text(pilot, NO_PROCESS)  # whole, in 80 columns
             assert not app.faults.awaits_confirmation
@@ -103,7 +103,7 @@ async def test_faults_are_disabled_while_viewing_the_past(size: tuple[int, int])
         assert not any(word in shown(app) for word in ("k kill", "i isolate", "u undo", "a add"))
         for keys in ("k", "p", "i", "a", "u"), ("colon", *"heal", "enter"):
             for key in keys:
-                app.say("")
+                app.state.show_notice("")
                 await pilot.press(key)
             await see_text(pilot, SHOWING_PAST)
         assert hands.done == []

@@ -98,7 +98,7 @@ async def over_a_world(number: int, times: int) -> None:
     try:
         async with app.run_test(size=(120, 36)) as pilot:
             for _ in range(STARTS_WITHIN):  # a process has to come up first
-                if app.view.nodes and not app.facts:
+                if app.feed.view.nodes and not app.feed.facts:
                     break
                 await pilot.pause(0.1)
             await see_screen(pilot, "home")

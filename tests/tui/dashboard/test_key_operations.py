@@ -27,7 +27,7 @@ from tui.view.key_operation import (
     mark_label,
 )
 from tui.view.model import ClusterView, KeyCopy, KeyReading
-from tui.web.dashboard_page import ViewerOperation, ViewerRelay, encode_message
+from tui.web.dashboard_page import RelayedApp, ViewerOperation, ViewerRelay, encode_message
 from tui.web.viewer import ViewerSource
 
 N1 = NodeId("n1")
@@ -53,13 +53,13 @@ async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> 
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("down", "down", "w", *letters("k 猫"), "enter", *letters('"q"'), "enter")
-        await see(pilot, lambda: bool(store.requests) and not app.operations.busy)
+        await see(pilot, lambda: bool(store.requests) and not app.keys.operations.busy)
         assert store.requests == [KeyOperation("put", "k 猫", '"q"', NodeId("n2"), QUIET)]
         scene = app.displayed_scene()
         assert scene.followed_key == "k 猫"
         assert scene.operation is not None
         assert scene.notice == describe_operation(scene.operation)
-        marks = [mark for mark in app.playback.timeline.marks if mark.kind == KEY_MARK]
+        marks = [mark for mark in app.feed.playback.timeline.marks if mark.kind == KEY_MARK]
         assert [(mark.t, mark.label) for mark in marks] == [(QUIET, mark_label(scene.operation))]
 
 
@@ -69,8 +69,8 @@ async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("space")
-        app.submit("put", "cat", "meow")
-        assert (app.displayed_scene().notice, app.operations.latest) == (SHOWING_PAST, None)
+        app.keys.submit("put", "cat", "meow")
+        assert (app.displayed_scene().notice, app.keys.operations.latest) == (SHOWING_PAST, None)
 
 
 async def test_invalid_input_sends_nothing() -> None:
@@ -83,14 +83,14 @@ async def test_invalid_input_sends_nothing() -> None:
             assert app.displayed_scene().notice == notice
         commands = [("colon", text) for text in ("put a ", "put ", 'get "', "room ", "mark ")]
         for opener, text in (*commands, ("w", "")):
-            app.say("")
+            app.state.show_notice("")
             await pilot.press(opener)
             app.on_paste(Paste(text + "x" * (LINE_MAX + 1)))
             await pilot.press("enter")
             assert app.displayed_scene().notice == TOO_LONG
-        app.submit("put", "quiz/answer1", "x")
-        app.submit("put", "a", "\x1b[2J")
-        assert (app.operations.latest, app.followed_key) == (None, "")
+        app.keys.submit("put", "quiz/answer1", "x")
+        app.keys.submit("put", "a", "\x1b[2J")
+        assert (app.keys.operations.latest, app.keys.followed_key) == (None, "")
     assert store.requests == []
 
 
@@ -101,10 +101,10 @@ async def test_read_only_dashboard_refuses_to_write_and_only_looks_a_key_up() ->
         await pilot.press("w")
         await see_notice(pilot, READ_ONLY)
         app.command_line.run_command("put cat meow")
-        assert (app.command_line.line, app.followed_key) == (None, "")
+        assert (app.command_line.line, app.keys.followed_key) == (None, "")
         app.command_line.run_command("get cat")
-        assert (app.selection.screen, app.followed_key) == ("key", "cat")
-        assert (app.displayed_scene().writable, app.operations.latest) == (False, None)
+        assert (app.state.selection.screen, app.keys.followed_key) == ("key", "cat")
+        assert (app.displayed_scene().writable, app.keys.operations.latest) == (False, None)
 
 
 @pytest.mark.parametrize("may_write", [False, True])
@@ -144,15 +144,15 @@ async def test_keys_tab_leaves_the_shortcuts_alone_and_slash_finds_a_key() -> No
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("9", "2")
-        assert app.selection.screen == "ring"
+        assert app.state.selection.screen == "ring"
         await pilot.press("slash", *letters("cat"), "enter", "right")
-        assert (app.followed_key, app.selection.filter) == ("cat", "")
-        partition = app.selection.partition
+        assert (app.keys.followed_key, app.state.selection.filter) == ("cat", "")
+        partition = app.state.selection.partition
         await pilot.press("left")
         assert partition is not None
-        assert app.selection.partition == (partition - 1) % 64
+        assert app.state.selection.partition == (partition - 1) % 64
         await pilot.press("escape")
-        assert app.selection.partition is None
+        assert app.state.selection.partition is None
 
 
 def test_request_avoids_a_selected_node_that_is_down() -> None:
@@ -168,8 +168,8 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
 ) -> None:
     store = RecordingStore()
     app, relay = writable(store if has_store else None), ViewerRelay()
-    app.view = view_at(QUIET)
-    relay.attach(app)
+    app.feed.view = view_at(QUIET)
+    relay.attach(RelayedApp(app))
     ours, theirs = socket.socketpair()
     for end in (ours, theirs):
         end.setblocking(False)
@@ -180,7 +180,9 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
         running = asyncio.create_task(source.run(lambda _fact: None))
         await opened.wait()
         assert allowed.is_set() == has_store
-        assert (await source.perform(PUT, app.view)).outcome == ("ok" if has_store else "failed")
+        assert (await source.perform(PUT, app.feed.view)).outcome == (
+            "ok" if has_store else "failed"
+        )
         await relay.stop()
         await running
     else:

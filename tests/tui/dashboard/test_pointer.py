@@ -50,9 +50,9 @@ async def test_tabs_and_footer_actions_are_buttons() -> None:
         await click(pilot, "3 Members")
         await see_screen(pilot, "matrix")
         await click(pilot, "? help", last=True)
-        await see(pilot, lambda: app.selection.help)
+        await see(pilot, lambda: app.state.selection.help)
         await click(pilot, "? help", last=True)
-        await see(pilot, lambda: not app.selection.help)
+        await see(pilot, lambda: not app.state.selection.help)
         await click(pilot, "5 Recovery")
         await see_screen(pilot, "recovery")
 
@@ -69,7 +69,7 @@ async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
         await heard(pilot, app)
-        line = app.playback.line(app.live_time())
+        line = app.feed.playback.line(app.feed.live_time())
         frame = app.frame(app.displayed_scene(), 120, 36)
         hit = max((h for h in frame.hits if isinstance(h.target, TimeRange)), key=lambda h: h.width)
         middle = hit.x + hit.width // 2
@@ -92,24 +92,24 @@ async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
     async with app.run_test(size=(80, 24)) as pilot:
         await see_screen(pilot, "home")
         await turn(pilot, 1, (10, 6))
-        await see(pilot, lambda: app.selection.selected == "n1")
+        await see(pilot, lambda: app.state.selection.selected == "n1")
         await pilot.press("6")
         await see_screen(pilot, "events")
         await see_cluster(pilot)
         newest = shown(app).splitlines()[21]
         await turn(pilot, -1, (10, 6))
         await see(pilot, lambda: shown(app).splitlines()[21] != newest)
-        assert app.selection.scroll == 3
+        assert app.state.selection.scroll == 3
         for _ in range(500):
             app.do("older")
-        top = app.selection.scroll
+        top = app.state.selection.scroll
         app.do("older")
-        assert app.selection.scroll == top, "the wheel must not run past the first line"
+        assert app.state.selection.scroll == top, "the wheel must not run past the first line"
         for _ in range(500):
             app.do("newer")
         await see(pilot, lambda: shown(app).splitlines()[21] == newest)
         await pilot.press("question_mark")
-        await see(pilot, lambda: app.selection.help)
+        await see(pilot, lambda: app.state.selection.help)
         await see_cluster(pilot)
         assert "more lines below" in shown(app)
         for _ in range(30):
@@ -124,7 +124,7 @@ async def test_tab_selects_a_link_enter_follows_it_and_backspace_returns() -> No
         await pilot.press("tab")
         await see_notice(pilot)
         await pilot.press("tab", "tab", "shift+tab", "enter")
-        await see(pilot, lambda: app.selection.screen != "home")
+        await see(pilot, lambda: app.state.selection.screen != "home")
         await pilot.press("backspace")
         await see_screen(pilot, "home")
         await pilot.press("backspace")
@@ -175,7 +175,7 @@ async def test_user_mark_is_labelled_and_added_to_the_timeline() -> None:
         await see_text(pilot, ":mark")
         await pilot.press(*"here", "enter")
         await see_text(pilot, MARKED_LIVE)
-        assert [mark.label for mark in app.playback.timeline.marks if mark.kind == "user"] == [
+        assert [mark.label for mark in app.feed.playback.timeline.marks if mark.kind == "user"] == [
             "here"
         ]
         await pilot.press("left_square_bracket", "right_square_bracket")

@@ -82,7 +82,7 @@ def live(until: int = DEAD) -> MasterlessApp:
 
 
 async def heard(pilot: Pilot[int], app: MasterlessApp) -> None:
-    await see(pilot, lambda: app.view.at >= DEAD - 300_000 and not app.facts)
+    await see(pilot, lambda: app.feed.view.at >= DEAD - 300_000 and not app.feed.facts)
 
 
 async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped_to(
@@ -115,11 +115,11 @@ async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
         await heard(pilot, app)
         await pilot.press("left_square_bracket")
         for _ in range(4):
-            if app.playback.moment(app.view, DEAD)[1] <= KILLED:
+            if app.feed.playback.moment(app.feed.view, DEAD)[1] <= KILLED:
                 break
             await pilot.press("left_square_bracket")
         assert app.displayed_scene().now == KILLED
-        death = next(line.text for line in app.view.events[::-1] if line.tone == "bad")
+        death = next(line.text for line in app.feed.view.events[::-1] if line.tone == "bad")
         for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
             await see_screen(pilot, screen)
@@ -136,20 +136,20 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
         await heard(pilot, app)
         await pilot.press("6", "comma")
         for _ in range(400):
-            fact = app.playback.line(DEAD).fact
+            fact = app.feed.playback.line(DEAD).fact
             if fact is not None and any(
-                (line.at, line.node) == (fact.at, fact.node) for line in app.view.events
+                (line.at, line.node) == (fact.at, fact.node) for line in app.feed.view.events
             ):
                 break
             await pilot.press("comma")
-        fact = app.playback.line(DEAD).fact
+        fact = app.feed.playback.line(DEAD).fact
         assert fact is not None
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" ▸ "))
         await see(pilot, lambda: any("▸" in x[:3] for x in shown(app).splitlines()[3:-2]))
         assert f"{fact.node}  " in shown(app).splitlines()[-1]
-        seq = app.playback.player.spot
+        seq = app.feed.playback.player.spot
         await pilot.press("full_stop", "comma")
-        assert app.playback.player.spot == seq
+        assert app.feed.playback.player.spot == seq
 
 
 async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
@@ -160,7 +160,7 @@ async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
         await see_text(pilot, "REPLAY ½×")
         await pilot.press(*["right_curly_bracket"] * 5)
         await see_text(pilot, "LIVE")
-        assert app.playback.following
+        assert app.feed.playback.following
 
 
 async def test_save_shortcuts_write_files_and_report_their_paths(
@@ -169,7 +169,7 @@ async def test_save_shortcuts_write_files_and_report_their_paths(
     monkeypatch.chdir(tmp_path)
     app = live(QUIET)
     async with app.run_test(size=(120, 36)) as pilot:
-        await see(pilot, lambda: app.view.at > QUIET - SECOND)
+        await see(pilot, lambda: app.feed.view.at > QUIET - SECOND)
         await see_cluster(pilot)
         await pilot.press("S")
         await see_notice(pilot, "./masterless-", ".svg")
@@ -181,7 +181,7 @@ async def test_save_shortcuts_write_files_and_report_their_paths(
     assert b"n5" in svg
     saved = tmp_path / next(name for name in os.listdir(tmp_path) if name.endswith(".rec"))
     with Recording(saved) as timeline:
-        assert timeline.count == app.playback.timeline.count
+        assert timeline.count == app.feed.playback.timeline.count
 
 
 @pytest.mark.slow
@@ -204,7 +204,7 @@ async def test_random_keys_do_not_crash_replay_of_a_truncated_recording(path: Pa
                 await pilot.press(keys[random.randrange(len(keys))])
             await pilot.resize_terminal(80, 24)
             await see_text(pilot, "q quit")
-    assert app.selection.screen in (*SCREENS, "node")
+    assert app.state.selection.screen in (*SCREENS, "node")
 
 
 def slow_to_speak(path: Path) -> Path:

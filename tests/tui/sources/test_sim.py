@@ -46,18 +46,18 @@ async def test_simulation_supports_faults_pause_step_and_rewind() -> None:
     async with watching(Setup(7, 5), 20.0) as (pilot, source):
         app = pilot.app
         assert isinstance(app, MasterlessApp)
-        await see(pilot, lambda: app.view.load is not None)
+        await see(pilot, lambda: app.feed.view.load is not None)
         assert "SIMULATED" in shown(app)
         await pilot.press("down", "down", "k")
-        await see(pilot, lambda: any(incident.removed for incident in app.view.incidents))
+        await see(pilot, lambda: any(incident.removed for incident in app.feed.view.incidents))
         await pilot.press("space")
         await see(pilot, lambda: source.paused and "FROZEN" not in shown(app))
-        await see(pilot, lambda: not app.facts)
-        stood, facts = source.now, app.view.facts
+        await see(pilot, lambda: not app.feed.facts)
+        stood, facts = source.now, app.feed.view.facts
         await pilot.press("full_stop")
-        await see(pilot, lambda: app.view.facts > facts)
+        await see(pilot, lambda: app.feed.view.facts > facts)
         assert stood <= source.now < stood + SECOND
-        killed = next(i.began for i in app.view.incidents)
+        killed = next(i.began for i in app.feed.view.incidents)
 
         await pilot.press("comma")
         await see_text(pilot, "FROZEN")
@@ -65,12 +65,12 @@ async def test_simulation_supports_faults_pause_step_and_rewind() -> None:
         await see(pilot, lambda: source.paused and "FROZEN" not in shown(app))
 
         source.rewind(killed - SECOND)
-        await see(pilot, lambda: not source.rewinding_to and not app.facts)
-        assert not app.view.incidents, "in this past nobody was killed yet"
+        await see(pilot, lambda: not source.rewinding_to and not app.feed.facts)
+        assert not app.feed.view.incidents, "in this past nobody was killed yet"
         assert killed - 2 * SECOND <= source.now < killed
         await pilot.press("space")
-        await see(pilot, lambda: source.now > killed + SECOND and not app.facts)
-        assert not app.view.incidents, "and nobody will be"
+        await see(pilot, lambda: source.now > killed + SECOND and not app.feed.facts)
+        assert not app.feed.view.incidents, "and nobody will be"
 
 
 async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:

@@ -1,0 +1,125 @@
+"""The dashboard's input: the interfaces of fact sources, and the views that their facts produce."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Final, Protocol
+
+from msgspec import Struct
+
+from cluster.facts import Fact
+from cluster.runtime import clock
+from tui.fold.fold import fold
+from tui.names import Action
+from tui.recording.timeline import FactTimeline, TimelineView
+from tui.view.model import ClusterView, Simulated
+
+Now = Callable[[ClusterView], int]
+"""Returns the time to display for a view, in microseconds."""
+
+
+def live_clock(view: ClusterView) -> int:
+    """Return the current time for a live dashboard. This is the wall-clock time, unless the latest
+    event has a later timestamp.
+    """
+    return max(clock.now(), view.at)
+
+
+def recorded_clock(view: ClusterView) -> int:
+    """Return the time of the last fact."""
+    return view.at
+
+
+class SimulationClock(Protocol):
+    """Controls the time of a simulation. A real cluster has no such clock."""
+
+    @property
+    def now(self) -> int:
+        """The simulated time, in microseconds."""
+        ...
+
+    def state(self) -> Simulated: ...
+
+    def turn(self, times: float) -> str:
+        """Set the simulation speed, and return a message for the user."""
+        ...
+
+    def press(self, action: Action, shown: int) -> str | None:
+        """Handle a keyboard shortcut that controls the simulation. `shown` is the simulated time on
+        the screen. Return a message for the user, or None for an unrelated shortcut.
+        """
+        ...
+
+
+FactSink = Callable[[Fact], None]
+
+
+class FactSource(Protocol):
+    async def run(self, take: FactSink) -> None:
+        """Pass each fact to `take`, until the task is cancelled or the source ends."""
+        ...
+
+
+class RecordedFacts:
+    def __init__(self, facts: Iterable[Fact]) -> None:
+        self._facts = facts
+
+    async def run(self, take: FactSink) -> None:
+        """Pass all facts to `take` immediately. The dashboard queues them and processes them over
+        the following ticks.
+        """
+        for fact in self._facts:
+            take(fact)
+
+
+FACTS_AT_ONCE: Final = 500
+"""Facts per batch, which takes about 2 ms to fold. Larger batches save little."""
+KEY_MARK: Final = "key"
+"""The kind of the timeline marks of the user's reads and writes."""
+
+
+class FinalState(Struct, frozen=True):
+    """The state that stays on the screen during shutdown."""
+
+    view: ClusterView
+    now: int
+
+
+class FactFeed:
+    """Queues the facts of a source, folds them into the live view, and adds them to the timeline."""
+
+    def __init__(
+        self, now: Now, simulation: SimulationClock | None, timeline: FactTimeline | None
+    ) -> None:
+        self.facts: deque[Fact] = deque()
+        self.view = ClusterView()
+        self.playback = TimelineView(timeline)
+        self.simulation = simulation
+        self.ended = False
+        """Whether the source has delivered its last fact."""
+        self._now = now
+
+    def live_time(self) -> int:
+        """Return the current time of the live view, in microseconds."""
+        return self._now(self.view)
+
+    def displayed_moment(self) -> tuple[ClusterView, int]:
+        """Return the view that is shown, and its time."""
+        return self.playback.moment(self.view, self.live_time())
+
+    def fold_until(self, deadline_us: int) -> None:
+        """Apply queued facts to the live view until the queue is empty or the deadline passes."""
+        while self.facts and clock.now() < deadline_us:
+            batch = [self.facts.popleft() for _ in range(min(len(self.facts), FACTS_AT_ONCE))]
+            self.view = fold(self.view, batch)
+            self.playback.observe(batch, self.view, self.live_time())
+
+    def reset(self, view: ClusterView, until: int) -> None:
+        """Start a new timeline at `view`. Marks of the user's reads and writes up to the time `until`
+        are kept, because those operations will be replayed.
+        """
+        marks = self.playback.timeline.marks
+        kept = [m for m in marks if m.kind == "user" or (m.kind == KEY_MARK and m.t <= until)]
+        self.facts.clear()
+        self.view, self.playback = view, TimelineView(before=view, kept=kept)

@@ -1,0 +1,87 @@
+"""Connects the user's reads and writes to the followed key, the Keys tab and the timeline."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec.structs import replace
+
+from cluster.membership.members import NOBODY
+from tui.dashboard.actions import SHOWING_PAST
+from tui.dashboard.feed import (
+    KEY_MARK,
+    FactFeed,
+)
+from tui.dashboard.key_inspector import KeyInspector
+from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node, validate
+from tui.dashboard.options import DashboardOptions
+from tui.dashboard.selection import open_screen
+from tui.dashboard.state import DashboardState
+from tui.recording.rec_format import RecordedMark
+from tui.status.stories.story_selection import keep_stories
+from tui.view.key_operation import KeyOperation, describe_operation, mark_label
+
+LOOKUP_ONLY: Final = "Read-only: no quorum read was sent, because it could repair replicas."
+
+
+class KeyControls:
+    def __init__(self, state: DashboardState, feed: FactFeed, options: DashboardOptions) -> None:
+        self._state, self._feed = state, feed
+        self.followed_key = ""
+        self.inspector = KeyInspector(state.request_repaint, options.read_replicas)
+        self.operations = KeyOperations(options.store, self._on_operation)
+
+    def follow_key(self, key: str) -> None:
+        """Select a stored key for all screens to track."""
+        self.followed_key = key
+        self.inspector.show_key(key)
+        look = replace(self._state.selection.look, story=None, step=None, only=None)
+        self._state.selection = replace(self._state.selection, partition=None, look=look)
+
+    def submit(self, kind: Literal["put", "get"], key: str, value: str = "") -> None:
+        """Read or write a key. A read-only dashboard can't send the request. For a read, it opens
+        the tab that shows the key's replicas instead.
+        """
+        if self.operations.store is None:
+            if kind == "get":
+                self._state.selection = open_screen(self._state.selection, "key")
+                self.follow_key(key)
+            self._state.show_notice(READ_ONLY if kind == "put" else LOOKUP_ONLY)
+            return
+        if kind == "put" and not self._feed.playback.following:
+            self._state.show_notice(SHOWING_PAST)
+            return
+        now = self._feed.live_time()
+        node = choose_node(self._feed.view, now, key, self._state.selection.selected)
+        operation = KeyOperation(kind, key, value, node or NOBODY, now)
+        if problem := validate(operation) or ("" if node else "no node is running"):
+            self._state.show_notice(f"Nothing was sent, because {problem}.")
+            return
+        self._feed.playback.press("live", now)
+        self.follow_key(key)
+        self.operations.start(operation, self._feed.view)
+
+    def _on_operation(self, operation: KeyOperation) -> None:
+        notice = describe_operation(operation)
+        if operation.outcome != "pending":
+            self.mark_operation(operation)
+        elif self._feed.simulation is not None and self._feed.simulation.state().paused:
+            notice += " The simulation is paused; press space to resume it."
+        self._state.show_notice(notice)
+
+    def mark_operation(self, operation: KeyOperation) -> None:
+        """Put a finished operation on the timeline."""
+        if (buffer := self._feed.playback.buffer) is not None:
+            buffer.mark(RecordedMark(operation.at, mark_label(operation), KEY_MARK, buffer.count))
+
+    def keep_stories(self, now: int) -> None:
+        """Save the messages that nodes exchanged during the user's reads and writes and during node
+        failures. The user can then still view those messages after the trace buffer has discarded
+        them.
+        """
+        view, shown = self._feed.playback.moment(self._feed.view, now)
+        simulation = self._feed.simulation if self._feed.playback.following else None
+        speed = simulation.state().speed if simulation else None
+        look = keep_stories(self._state.selection.look, view, shown, self.followed_key, speed)
+        if look is not self._state.selection.look:
+            self._state.selection = replace(self._state.selection, look=look)

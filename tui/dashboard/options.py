@@ -1,0 +1,64 @@
+"""The options with which a command starts the dashboard."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from msgspec import Struct
+
+from tui.dashboard.key_inspector import ReadReplicas
+from tui.draw.themes import (
+    AppearanceOptions,
+)
+from tui.names import ScreenName
+from tui.view.key_operation import KeyStore
+from tui.view.model import ClusterView
+
+
+def _no_trouble() -> str:
+    return ""
+
+
+class DashboardOptions(Struct, frozen=True):
+    title: str = "demo"
+    screen: ScreenName = "home"
+    appearance: AppearanceOptions = AppearanceOptions()
+    expected: int = 0
+    """The number of nodes that are being started, or 0 for a cluster that already runs."""
+    greeting: str = ""
+    """The first notice."""
+    foreign: bool = False
+    """Whether faults target an inspected cluster: only links are cut, each after a confirmation."""
+    remote: bool = False
+    """Whether this is a browser viewer, which can't write files or run comparisons."""
+    pages: str = "The browser view is off. Start the dashboard with --serve PORT."
+    """The notice with the URLs of the browser view."""
+    stage: str = "Waiting for the cluster to report…"
+    trouble: Callable[[], str] = _no_trouble
+    """Returns the reason why no node can be reached, or an empty string."""
+    on_view: Callable[[ClusterView], None] | None = None
+    """Called with each new view."""
+    store: KeyStore | None = None
+    """The cluster that the user may write keys to. Without a store, the dashboard is read-only."""
+    read_replicas: ReadReplicas | None = None
+    """Replaces the HTTP requests of the Keys tab in a simulation."""
+    tutorial: bool = False
+    """Whether the caller opens the tutorial if the app exits with `SWITCH`."""
+
+
+DEFAULT_OPTIONS: Final = DashboardOptions()
+
+
+def startup_progress(options: DashboardOptions, view: ClusterView) -> str:
+    """Return the startup progress message. The dashboard shows this message until the first node
+    reports its state.
+    """
+    expected = options.expected
+    running = sum(1 for node in view.nodes.values() if node.process == "running")
+    if not expected:
+        reason = options.trouble()
+        return f"{reason}; retrying…" if reason else options.stage
+    if running < expected:
+        return f"Starting n{running + 1} of {expected}…"
+    return f"Started {expected} of {expected} nodes. Waiting for them to report…"

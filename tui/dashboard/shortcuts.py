@@ -1,0 +1,178 @@
+"""Performs the actions of the keyboard shortcuts in `tui.keys`, by calling the dashboard's controllers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final, get_args
+
+from msgspec.structs import replace
+
+from cluster.faults import ORDERS
+from tui.dashboard.actions import FaultQueue
+from tui.dashboard.command_line import CommandLine
+from tui.dashboard.compare_player import ComparePlayer
+from tui.dashboard.feed import (
+    FactFeed,
+)
+from tui.dashboard.key_controls import KeyControls
+from tui.dashboard.key_operations import choose_node
+from tui.dashboard.options import DashboardOptions
+from tui.dashboard.pointer import Pointer
+from tui.dashboard.saving import Saver
+from tui.dashboard.selection import after_key, clipboard_text
+from tui.dashboard.slow_replay import SlowReplay
+from tui.dashboard.state import DashboardState
+from tui.keys import BY_ACTION, Host, offered, start_target
+from tui.names import SCREEN_TITLES, Action
+from tui.recording.timeline import Move
+
+NOTHING_TO_COPY: Final = "Nothing is selected. Press ↓ to select a node."
+MOVES: Final[dict[Action, Move]] = {move: move for move in get_args(Move)}
+"""The actions that move the playback position."""
+
+
+@dataclass
+class Shortcuts:
+    host: Host
+    options: DashboardOptions
+    state: DashboardState
+    feed: FactFeed
+    keys: KeyControls
+    faults: FaultQueue
+    pointer: Pointer
+    command_line: CommandLine
+    compare: ComparePlayer
+    saver: Saver
+    screenshot: Callable[[str], str]
+    """Returns the displayed frame as an SVG image with the given title."""
+    _replay: SlowReplay = field(default_factory=SlowReplay)
+
+    def perform(self, action: Action) -> None:
+        if action == "quit":
+            self.host.leave()
+        elif self.options.remote and not BY_ACTION[action].remote:
+            self.state.show_notice("This action is not available in the browser view.")
+        elif not (
+            self.state.closing
+            or self._close_term(action)
+            or self.pointer.handle_action(action)
+            or self._delegate_action(action)
+        ):
+            BY_ACTION[action].does(self, action)
+
+    def _close_term(self, action: Action) -> bool:
+        """Close the glossary definition, if one is open. Return True if the shortcut `action` needs
+        no further handling.
+        """
+        if not self.state.selection.term:
+            return False
+        self.state.selection = replace(self.state.selection, term="")
+        return action in ("back", "explain", "help")
+
+    def inject_fault(self, action: Action) -> None:
+        """Inject the fault of a keyboard shortcut into the selected node."""
+        selected = (
+            self.state.selection.selected
+            if self.state.selection.selected in self.feed.view.nodes
+            else None
+        )
+        if action == "start":
+            selected = start_target(self.feed.view, selected) or selected
+        elif (
+            selected is None
+            and action in ("kill", "pause", "isolate")
+            and self._suggest_node(action)
+        ):
+            return
+        self.faults.do(ORDERS[action], self.feed.view, *((selected,) if selected else ()))
+
+    def _suggest_node(self, action: Action) -> bool:
+        """Select a node for a fault shortcut that was pressed with no node selected. The user is
+        then asked to press the shortcut again to confirm.
+        """
+        scene, key = self.host.displayed_scene(), BY_ACTION[action]
+        node = choose_node(scene.view, scene.now, scene.followed_key, None)
+        if node is None or not offered(key, replace(scene, selected=node)):
+            return False
+        self.state.selection = replace(self.state.selection, selected=node)
+        self.state.show_notice(
+            f"Selected {node}. Press {key.cap} again to {action} it, or select another node."
+        )
+        return True
+
+    def find_key(self) -> None:
+        self.keys.inspector.open_prompt()
+
+    def replay_failure(self) -> None:
+        self.state.show_notice(
+            self._replay.start(self.feed.playback, self.feed.view, self.feed.live_time())
+        )
+
+    def open_command_line(self, action: Action) -> None:
+        self.command_line.open(action)
+
+    def show_page_addresses(self) -> None:
+        self.state.show_notice(self.options.pages)
+
+    def select(self, action: Action) -> None:
+        screen = self.state.selection.screen
+        if screen == "key" and action in ("next_node", "previous_node"):
+            if key := self.keys.inspector.neighbour(1 if action == "next_node" else -1):
+                self.keys.follow_key(key)
+            return
+        if screen == "ring" and action in ("left", "right") and not self.feed.view.observed.rings:
+            from tui.screens.panels.ring_state import marked_partition
+
+            self.state.selection = replace(
+                self.state.selection, partition=marked_partition(self.host.displayed_scene())
+            )
+        self.state.selection = after_key(
+            self.state.selection, action, *self.feed.displayed_moment()
+        )
+        if action == "find_anywhere":
+            self.find_key()
+        elif action == "applications" and self.state.selection.screen != "applications":
+            self.state.show_notice("The list of applications is available only for Erlang nodes.")
+
+    def move_in_time(self, action: Action) -> None:
+        if action == "live" and self._replay.leave(self.feed.playback):
+            self.state.show_notice("")
+        else:
+            self.state.show_notice(self.feed.playback.press(MOVES[action], self.feed.live_time()))
+
+    def explain(self) -> None:
+        """Turn the explanation of on-screen terms on or off."""
+        self.state.selection = replace(self.state.selection, help=False)
+        self.pointer.explain()
+
+    def copy_selection(self) -> None:
+        text = clipboard_text(self.host.displayed_scene(), self.state.selection.screen)
+        if text:
+            self.host.copy_to_clipboard(text)
+        self.state.show_notice(f"Copied {text}" if text else NOTHING_TO_COPY)
+
+    def save_screenshot(self) -> None:
+        screen = self.state.selection.screen
+        svg = self.screenshot(f"masterless {screen}")
+        self.saver.picture(svg, SCREEN_TITLES[screen].lower(), self.feed.displayed_moment()[1])
+
+    def save_recording(self) -> None:
+        name, now = self.options.title, self.feed.live_time()
+        self.saver.buffer(self.feed.playback.buffer, self.feed.view, name, now)
+
+    def _delegate_action(self, action: Action) -> bool:
+        """Pass a keyboard shortcut to the Compare tab and then to the simulation. Return whether
+        either of them handled the shortcut.
+        """
+        if self.state.selection.screen == "compare" and self.compare.press(action):
+            return True
+        if action == "step_on" and self.feed.playback.at_end and self.feed.simulation is not None:
+            self.feed.playback.press("live", self.feed.live_time())
+        shows_past = not self.feed.playback.following and action not in ("rewind", "step_event")
+        if self.feed.simulation is None or shows_past:
+            return False
+        notice = self.feed.simulation.press(action, self.feed.displayed_moment()[1])
+        if notice:
+            self.state.show_notice(notice)
+        return notice is not None
