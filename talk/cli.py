@@ -376,7 +376,7 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     from talk.stage.performance import Performance
     from talk.stage.simulated import PacedBackend, SimulatedBackend
     from tui.app import ignore_suspend, leave_on_signal
-    from tui.dashboard.app import configure_collector
+    from tui.dashboard.heap import configure_collector
     from tui.terminal import can_draw
 
     start = _first_slide_index(deck, args)

@@ -36,15 +36,10 @@ from talk.learn.session import FactForwarder, LessonSession
 from talk.pictures.animations import FilmPlayer
 from tui.app import ignore_suspend, leave_on_signal
 from tui.dashboard.actions import FaultInjector
-from tui.dashboard.app import (
-    SMALLEST,
-    SWITCH,
-    DashboardOptions,
-    FactSink,
-    FactSource,
-    MasterlessApp,
-)
+from tui.dashboard.app import SMALLEST, SWITCH, MasterlessApp
+from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import Selection
 from tui.draw.frame import Frame
 from tui.draw.panel import Box

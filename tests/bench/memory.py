@@ -34,7 +34,9 @@ from cluster.facts import Fact, MessageReceived, MessageSent
 from cluster.runtime import clock
 from tests.bench.dashboard import ROOT, drain, spawn
 from tests.bench.figures import figure
-from tui.dashboard.app import FactSink, FactSource, MasterlessApp, configure_collector
+from tui.dashboard.app import MasterlessApp
+from tui.dashboard.feed import FactSink, FactSource
+from tui.dashboard.heap import configure_collector
 from tui.names import TAB_DIGITS
 from tui.recording.reader import Recording
 

@@ -12,8 +12,10 @@ from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector
-from tui.dashboard.app import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
+from tui.dashboard.app import MasterlessApp
+from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DashboardOptions
 from tui.names import ScreenName
 from tui.recording.timeline import is_drawable
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
-from tui.dashboard.app import DashboardOptions
+from tui.dashboard.options import DashboardOptions
 from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowReplay
 from tui.fold.fold import fold
 from tui.footer import fit_actions, footer_actions

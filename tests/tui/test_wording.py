@@ -9,7 +9,8 @@ import pytest
 
 from tui import app
 from tui.dashboard import actions, compare_player, pointer, saving
-from tui.dashboard import app as dashboard
+from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED
+from tui.dashboard.shortcuts import NOTHING_TO_COPY
 from tui.recording import timeline
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import MAGIC
@@ -21,14 +22,14 @@ NOTICES = [
     (actions.BUSY, "Earlier faults are still being injected."),
     (actions.CANCELLED, "Cancelled."),
     (actions.READ_ONLY_VIEW, "This view is read-only."),
-    (actions.NOTHING_TO_UNDO, "This dashboard has cut no links."),
-    (actions.PROCESS_NOT_CONTROLLED, "The dashboard can't control the process of {}."),
+    (NOTHING_TO_UNDO, "This dashboard has cut no links."),
+    (PROCESS_NOT_CONTROLLED, "The dashboard can't control the process of {}."),
     (actions.ONLY_CUTS, "Only links can be cut here."),
     (actions.SHOWING_PAST, "Nothing was done, because the display shows the past."),
     (actions.STOPPING, "Stopping the nodes"),
     (app.STILL_RECORDING, "This recording is still being written."),
     (compare_player.NO_FAULTS_HERE, "This tab runs simulations."),
-    (dashboard.NOTHING_TO_COPY, "Nothing is selected."),
+    (NOTHING_TO_COPY, "Nothing is selected."),
     (options.TOKEN_REQUIRED_NOTICE, "This page is read-only."),
     (pointer.NO_WAY_BACK, "There is no link to return from."),
     (saving.ALREADY_RECORDED, "This is already a recording."),

@@ -10,7 +10,7 @@ are never touched. No fault is injected while the display shows the past, becaus
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from typing import Final, Protocol
 
 from cluster.faults import BY_ORDER, Fault, FaultOrder
@@ -29,7 +29,6 @@ SHOWING_PAST: Final = "Nothing was done, because the display shows the past. Pre
 NO_PROCESS: Final = "The dashboard didn't start these nodes, so it can only cut links (i, :cut)."
 BUSY: Final = "Earlier faults are still being injected. Try again in a moment."
 CANCELLED: Final = "Cancelled. Nothing was done."
-NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
 STOPPING: Final = "Stopping the nodes…"
 DISCONNECTING: Final = "Disconnecting…"
 ONLY_CUTS: Final = "Only links can be cut here. Use the `fault loss` or `fault delay` command."
@@ -242,159 +241,3 @@ def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...])
         notice = "healing the links of {}"
     notice = notice[:1].upper() + notice[1:]
     return notice.format((" and " if fault.takes == "pair" else ", ").join(nodes)) + "…"
-
-
-UNDO_MAX: Final = 32
-"""Maximum number of cuts that can be undone. Only `heal` reverts older cuts."""
-ORDER_TIMEOUT_S: Final = 3.0
-PROCESS_NOT_CONTROLLED: Final = (
-    "The dashboard can't control the process of {}. It can only cut links (i, :cut, :split)."
-)
-CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
-"""For each node, the peers whose links it must cut or heal."""
-
-
-class LinkFaults:
-    """Cuts and heals network links in a running cluster, for `inspect --faults`. `view` returns the
-    current view of the cluster.
-    """
-
-    def __init__(
-        self, view: Callable[[], ClusterView], *, undo_hint: str = "press u to undo"
-    ) -> None:
-        """Create the injector. `undo_hint` is appended to the result of a cut, and explains how to
-        revert it.
-        """
-        self._view = view
-        self._undo_hint = undo_hint
-        self._cuts: list[tuple[str, CutOrders]] = []
-        """The description and the orders of each cut, oldest first."""
-        self.unhealed: list[str] = []
-        """A message for each cut that could not be healed on exit."""
-
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        """Cut or heal links. Raises LabError for any fault that affects a process."""
-        match order, nodes:
-            case "isolate", (name,):
-                return await self.isolate(name)
-            case "cut", (a, b):
-                return await self.cut(a, b)
-            case "partition", side:
-                return await self.partition(side)
-            case "heal", _:
-                return await self.heal()
-            case "undo", _:
-                return await self.undo()
-            case (("lose" | "slow"), _):
-                raise LabError(ONLY_CUTS)
-            case _:
-                raise LabError(PROCESS_NOT_CONTROLLED.format(nodes[0] if nodes else "a new node"))
-
-    async def isolate(self, name: NodeId) -> str:
-        """Cut all network links of a node. If this dashboard has already isolated the node, restore
-        the links instead.
-        """
-        description = f"the links of {name}"
-        for cut in self._cuts:
-            if cut[0] == description:
-                return await self._revert_cut(cut)
-        return await self._cut_between(description, (name,), self._others((name,)))
-
-    async def cut(self, a: NodeId, b: NodeId) -> str:
-        """Cut the link between two nodes in both directions."""
-        return await self._cut_between(f"the link between {a} and {b}", (a,), (b,))
-
-    async def partition(self, side: tuple[NodeId, ...]) -> str:
-        """Cut every link between the nodes of `side` and the remaining nodes."""
-        others = self._others(side)
-        if not side or not others:
-            raise LabError("A split needs nodes on both sides.")
-        return await self._cut_between(
-            f"the links between {', '.join(side)} and {', '.join(others)}", side, others
-        )
-
-    async def heal(self) -> str:
-        """Heal all links, including those that another client cut."""
-        allowed = self._nodes_allowing_faults()
-        await self._send_orders("heal", dict.fromkeys(allowed, ()))
-        self._cuts = []
-        return f"Healed all links of {', '.join(allowed)}."
-
-    async def undo(self) -> str:
-        if not self._cuts:
-            raise LabError(NOTHING_TO_UNDO)
-        return await self._revert_cut(self._cuts[-1])
-
-    async def stop(self) -> None:
-        """Heal the links that this dashboard cut, because no other client knows about them.
-
-        Cuts by other clients stay. If a node can't be reached, its cut stays and is listed in
-        `unhealed`.
-        """
-        cuts, self._cuts = self._cuts, []
-        for description, orders in reversed(cuts):
-            try:
-                await self._send_orders("heal", orders)
-            except LabError as error:
-                self.unhealed.append(f"cannot heal {description}: {error}")
-
-    def _others(self, side: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
-        return tuple(name for name in self._view().nodes if name not in side)
-
-    def _nodes_allowing_faults(self) -> list[NodeId]:
-        """Return the connected nodes that allow faults. Raises LabError if there are none."""
-        nodes = self._view().nodes.values()
-        allowed = [node.name for node in nodes if node.faults_allowed and node.connected]
-        if not allowed:
-            raise LabError("No reachable node was started with --allow-faults.")
-        return allowed
-
-    async def _cut_between(
-        self, description: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]
-    ) -> str:
-        allowed = self._nodes_allowing_faults()
-        orders = dict.fromkeys(side, others) | dict.fromkeys(others, side)
-        orders = {name: peers for name, peers in orders.items() if name in allowed}
-        if not orders:
-            raise LabError(
-                f"Neither node allows fault injection. Nodes that allow it: {', '.join(allowed)}"
-            )
-        try:
-            await self._send_orders("cut", orders)
-        except LabError:
-            await self._send_orders("heal", orders, quietly=True)
-            raise
-        self._cuts = [*self._cuts, (description, orders)][-UNDO_MAX:]
-        return f"cut {description}; {self._undo_hint}"
-
-    async def _revert_cut(self, cut: tuple[str, CutOrders]) -> str:
-        description, orders = cut
-        await self._send_orders("heal", orders)
-        self._cuts = [other for other in self._cuts if other is not cut]
-        # Other cuts may include the links that were just healed, so they are applied again.
-        for _, remaining in self._cuts:
-            await self._send_orders("cut", remaining)
-        return f"Undone: cut {description}"
-
-    async def _send_orders(self, kind: str, orders: CutOrders, *, quietly: bool = False) -> None:
-        """Send each node its request to cut or heal links, concurrently. Raises LabError for the
-        first request that fails.
-        """
-        nodes = self._view().nodes
-        results = await asyncio.gather(
-            *(
-                self._send_order(str(nodes[name].window), kind, peers)
-                for name, peers in orders.items()
-            ),
-            return_exceptions=True,
-        )
-        for name, result in zip(orders, results, strict=True):
-            if isinstance(result, BaseException) and not quietly:
-                raise LabError(f"The request to {name} failed: {result}") from None
-
-    async def _send_order(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:
-        from cluster.api.http_client import HttpApiClient
-        from cluster.membership.members import Address
-
-        async with HttpApiClient(Address(address), timeout_s=ORDER_TIMEOUT_S) as client:
-            await client.fault(kind, peers=peers)

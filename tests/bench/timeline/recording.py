@@ -23,7 +23,7 @@ from random import Random
 from time import perf_counter, process_time
 
 from tests.bench.timeline.tape import resident_mb, rounds
-from tui.dashboard.app import configure_collector
+from tui.dashboard.heap import configure_collector
 from tui.recording.reader import Recording
 from tui.recording.rec_format import HEAD, MAGIC
 from tui.recording.writer import Recorder

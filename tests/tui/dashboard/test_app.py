@@ -23,18 +23,12 @@ from tests.tui.headless import (
 )
 from tests.tui.story import DEAD, KILLED, N4, QUIET, story
 from tui.dashboard.actions import BUSY, READ_ONLY_VIEW, STOPPING
-from tui.dashboard.app import (
-    NOTHING_TO_COPY,
-    DashboardOptions,
-    FactSink,
-    FactSource,
-    MasterlessApp,
-    RecordedFacts,
-    recorded_clock,
-    startup_progress,
-)
+from tui.dashboard.app import MasterlessApp
 from tui.dashboard.compare_player import NO_FAULTS_HERE
+from tui.dashboard.feed import FactSink, FactSource, RecordedFacts, recorded_clock
 from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DashboardOptions, startup_progress
+from tui.dashboard.shortcuts import NOTHING_TO_COPY
 from tui.keys import BY_ACTION, KEYS, help_text
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.view.model import ClusterView

@@ -17,8 +17,8 @@ from tests.tui.headless import (
     shown,
 )
 from tests.tui.story import DEAD
-from tui.dashboard.app import DashboardOptions
 from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DashboardOptions
 from tui.recording.timeline import EARLIEST_MOMENT
 from tui.scene import clock
 

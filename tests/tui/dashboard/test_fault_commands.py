@@ -17,7 +17,7 @@ from tests.tui.headless import (
 )
 from tests.tui.story import DEAD
 from tui.dashboard.actions import CANCELLED, NO_PROCESS, ONLY_CUTS, READ_ONLY_VIEW, SHOWING_PAST
-from tui.dashboard.app import DashboardOptions
+from tui.dashboard.options import DashboardOptions
 
 
 def ready() -> FakeHands:

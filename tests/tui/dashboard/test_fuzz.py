@@ -17,7 +17,8 @@ from tests.tui.headless import (
 )
 from tests.tui.monkey import Kept, play
 from tui.dashboard.actions import FaultInjector
-from tui.dashboard.app import DashboardOptions, FactSink, FactSource, RecordedFacts
+from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
+from tui.dashboard.options import DashboardOptions
 from tui.recording.reader import Recording
 from tui.recording.writer import Recorder
 from tui.sources.simulated import SimSource

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import weakref
 
-from tui.dashboard.app import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, collect_garbage
+from tui.dashboard.heap import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, collect_garbage
 
 
 class Knot:

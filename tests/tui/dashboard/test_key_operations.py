@@ -15,9 +15,11 @@ from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, 
 from tests.tui.story import DEAD, N4, QUIET, scene_at, view_at
 from tui.dashboard import key_inspector
 from tui.dashboard.actions import SHOWING_PAST
-from tui.dashboard.app import KEY_MARK, DashboardOptions, MasterlessApp
+from tui.dashboard.app import MasterlessApp
 from tui.dashboard.command_line import EMPTY_KEY, EMPTY_VALUE, TOO_LONG
+from tui.dashboard.feed import KEY_MARK
 from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node
+from tui.dashboard.options import DashboardOptions
 from tui.line_editor import LINE_MAX
 from tui.view.key_operation import (
     KeyOperation,

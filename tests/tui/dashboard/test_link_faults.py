@@ -16,7 +16,7 @@ from cluster.faults import ORDERS
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
-from tui.dashboard.actions import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaults
+from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaults
 from tui.view.model import ClusterView
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

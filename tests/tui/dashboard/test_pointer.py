@@ -17,8 +17,9 @@ from tests.tui.headless import (
 )
 from tests.tui.recording.test_replay import heard, live
 from tests.tui.story import DEAD, KILLED, QUIET
-from tui.dashboard.app import DashboardOptions, MasterlessApp
+from tui.dashboard.app import MasterlessApp
 from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import NO_WAY_BACK
 from tui.draw.frame import Button, Jump, TimeRange
 from tui.keys import SCREENS

@@ -14,8 +14,8 @@ from tests.tui.headless import (
     see_text,
 )
 from tests.tui.story import DEAD, QUIET, SECOND, scene_at
-from tui.dashboard.app import DashboardOptions
 from tui.dashboard.frame_widget import FrameView
+from tui.dashboard.options import DashboardOptions
 from tui.draw.themes import Appearance, AppearanceOptions, changed_appearance, initial_appearance
 from tui.glyphs import SETS, GlyphSet, ascii_only, spell_for_glyphs
 from tui.status.state.coverage import NodeState, StateName

@@ -24,7 +24,9 @@ from tests.tui.headless import (
 )
 from tests.tui.recording.test_recording import recorded as written
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, story
-from tui.dashboard.app import DashboardOptions, FactSink, FactSource, MasterlessApp, RecordedFacts
+from tui.dashboard.app import MasterlessApp
+from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
+from tui.dashboard.options import DashboardOptions
 from tui.dashboard.saving import ALREADY_RECORDED
 from tui.keys import SCREENS
 from tui.recording.reader import Recording

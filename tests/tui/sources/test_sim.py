@@ -13,7 +13,9 @@ from cluster.sim.interactive import STILL_REWINDING, Setup
 from cluster.sim.simulator import START
 from tests.tui.dashboard.test_app import see, see_text, shown
 from tui.dashboard.actions import FaultInjector
-from tui.dashboard.app import DashboardOptions, FactSink, FactSource, MasterlessApp
+from tui.dashboard.app import MasterlessApp
+from tui.dashboard.feed import FactSink, FactSource
+from tui.dashboard.options import DashboardOptions
 from tui.keys import KEYS, offered
 from tui.sources.simulated import SimSource
 
@@ -97,7 +99,7 @@ async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
 
 async def test_simulation_keys_are_not_offered_without_a_simulation() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
-        from tui.dashboard.app import RecordedFacts
+        from tui.dashboard.feed import RecordedFacts
 
         return RecordedFacts(()), None
 

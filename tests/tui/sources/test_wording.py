@@ -9,7 +9,7 @@ from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
 from tui.cli.text.status_text import status
-from tui.dashboard.app import DashboardOptions, startup_progress
+from tui.dashboard.options import DashboardOptions, startup_progress
 from tui.sources.simulated import SimSource
 from tui.status.health.verdict import verdict
 from tui.view.model import ClusterView

@@ -10,7 +10,7 @@ import pytest
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import EngineInfo
 from tests.tui.sources.diagnosis import reasons
-from tui.dashboard.app import DashboardOptions, startup_progress
+from tui.dashboard.options import DashboardOptions, startup_progress
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.registry import ENGINES, Engine
