@@ -64,8 +64,6 @@ from talk.deck.vocabulary import (
     Verb,
 )
 
-# --- tokens, durations, numbers and suggestions ----------------------------------------------------
-
 US: Final[dict[str, int]] = {
     "us": 1,
     "ms": 1000,
@@ -179,8 +177,6 @@ def suggest_keyword(word: str, known: Iterable[str]) -> str:
         return "run `talk --keywords` for the valid names"
     return f"write one of: {', '.join(names)}"
 
-
-# --- conditions: `MEASURE [ARG ...] (> | >= | < | <= | =) BOUND [UNIT]` ----------------------------
 
 # The parser needs only a measure's name, argument names and unit, so it doesn't import
 # `talk.stage.measures`.
@@ -326,8 +322,6 @@ def _is_same_unit(unit: str, written_unit: str) -> bool:
         return unit == written_unit
     return unit.rstrip("s") == written_unit.rstrip("s")
 
-
-# --- diagrams: `KIND [SUBJECT] [key=value ...] [place=right|below|whole]` --------------------------
 
 _OPTION: Final = re.compile(r"([^\s=]+)=(\S+)")
 BAR_VALUE: Final = re.compile(rf"({NUMBER})(\S*)")
@@ -778,8 +772,6 @@ def _parse_caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
         raise source.error(line, "this caption is empty; add text or remove the line")
     return text
 
-
-# --- claims: `SENTENCE: PREDICATE always|within TIME|at CUE` ---------------------------------------
 
 CLAIM_FORMS = (
     "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"

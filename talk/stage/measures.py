@@ -53,8 +53,6 @@ from tui.status.state.coverage import common_ring, partitions_by_replica_count, 
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView, KeyCopy
 
-# --- evidence --------------------------------------------------------------------------------------
-
 _Key = TypeVar("_Key")
 KEPT_MAX: Final = 10_000
 """Maximum number of entries that a slide keeps in each per-fact collection."""
@@ -182,10 +180,10 @@ class FactsSince:
                     self.restarts_us.append(duration_us)
             case RoomExited(why=reason):
                 self._increment(f"exits-{reason}", fact)
-            case RoomMoved(lost_us=lost):
+            case RoomMoved(lost_us=lost_us):
                 self._increment("rooms-handed-over", fact)
                 if len(self.lost_us) < KEPT_MAX:
-                    self.lost_us.append(lost)
+                    self.lost_us.append(lost_us)
             case RoomCounted(room=room):
                 self.rooms_counted[room] = fact
             case NameLost():
