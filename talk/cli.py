@@ -59,7 +59,8 @@ def is_notes_url(args: argparse.Namespace) -> bool:
 def open_presenter_view(args: argparse.Namespace) -> int:
     """Open the presenter view of a running talk in this terminal."""
     from talk.presenter.server import NotesError
-    from talk.presenter.terminal import PresenterApp, connection_from_url
+    from talk.presenter.terminal.app import PresenterApp
+    from talk.presenter.terminal.connection import connection_from_url
 
     try:
         line = connection_from_url(args.notes)

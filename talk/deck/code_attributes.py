@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from talk.deck.grammar import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, shown
 from talk.deck.model import Block
 
 HIGHLIGHT_STEPS_MAX: Final = 50

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeGuard
 import yaml
 from msgspec import Struct
 
-from talk.deck.grammar import DeckSource, shown, suggest_keyword
+from talk.deck.grammar.tokens import DeckSource, shown, suggest_keyword
 from talk.deck.limits import ALIAS_GROWTH_MAX, CONTROL_CHARACTER, DEPTH_MAX, MISTAKES_MAX
 
 COMMANDS: Final = (

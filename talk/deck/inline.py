@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from markdown_it.tree import SyntaxTreeNode
 
-from talk.deck.grammar import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, shown
 from talk.deck.limits import replace_controls
 from talk.deck.model import Run, Style
 

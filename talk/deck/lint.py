@@ -19,7 +19,8 @@ from pygments.lexers import get_all_lexers
 from cluster.faults import FAULTS
 from talk.deck.code_attributes import split_info
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
-from talk.deck.grammar import DeckSource, node_number, shown
+from talk.deck.grammar.conditions import node_number
+from talk.deck.grammar.tokens import DeckSource, shown
 from talk.deck.inline import RawHtml
 from talk.deck.markdown import CONTROL_LANGUAGES, FILE, line_of, parse, parse_content
 from talk.deck.model import (

@@ -15,7 +15,7 @@ from mdit_py_plugins.front_matter import front_matter_plugin
 from msgspec.structs import replace
 
 from talk.deck.code_attributes import apply_attributes, split_info
-from talk.deck.grammar import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, shown
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
 from talk.deck.limits import (
     DEPTH_MAX,

@@ -2,7 +2,7 @@
 
 The parser splits the text into slides and applies the commands in comments (`talk.deck.comments`).
 It reports either the first error or all errors, each with a line number and a suggested correction.
-`talk.deck.grammar` parses the blocks, and `talk.deck.slide_draft` assembles each slide. `read_deck`
+`talk.deck.grammar.cue_block` parses the blocks, and `talk.deck.slide_draft` assembles each slide. `read_deck`
 does no I/O of its own.
 """
 
@@ -30,7 +30,9 @@ from talk.deck.comments import (
     parse_settings,
 )
 from talk.deck.excerpts import CutError, extract_block, extract_lines, join_excerpts
-from talk.deck.grammar import US, BlockContext, DeckSource, Measures, shown
+from talk.deck.grammar.conditions import Measures
+from talk.deck.grammar.cue_block import BlockContext
+from talk.deck.grammar.tokens import US, DeckSource, shown
 from talk.deck.inline import RawHtml
 from talk.deck.limits import DeckBudget, DeckLimitError, replace_controls
 from talk.deck.markdown import (

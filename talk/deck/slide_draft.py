@@ -8,21 +8,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from talk.deck.comments import DeckCommand, DeckSetting
-from talk.deck.grammar import (
-    END,
-    NODES_MAX,
-    ROOMS_MAX,
-    US,
-    BlockContext,
-    DeckSource,
-    node_number,
-    parse_claim,
-    parse_cue,
-    parse_live,
-    room_number,
-    shown,
-    suggest_keyword,
-)
+from talk.deck.grammar.claim_block import parse_claim
+from talk.deck.grammar.conditions import node_number, room_number
+from talk.deck.grammar.cue_block import END, NODES_MAX, ROOMS_MAX, BlockContext, parse_cue
+from talk.deck.grammar.live_block import parse_live
+from talk.deck.grammar.tokens import US, DeckSource, shown, suggest_keyword
 from talk.deck.model import (
     Act,
     Block,

@@ -15,7 +15,7 @@ from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.state import LessonState, Outcome
 from talk.stage.claims import describe_predicate
-from talk.stage.measures import KeyEvidence
+from talk.stage.evidence import KeyEvidence
 from talk.stage.performance import Performance, SlideOutcome
 from tui.status.state.agreement import live_observers
 from tui.view.model import KeyCopy

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from talk.deck.grammar import BAR_VALUE, parse_number
+from talk.deck.grammar.live_block import BAR_VALUE
+from talk.deck.grammar.tokens import parse_number
 from talk.deck.vocabulary import BAR_OPTIONS
 from talk.pictures.big_font import large
 from talk.pictures.tiles import paint_centred, paint_legend

@@ -23,8 +23,10 @@ from aiohttp import WSCloseCode, WSMsgType, web
 
 from cluster.undecodable import UNDECODABLE
 from talk.pictures.svg import Painted
+from talk.presenter.follower import PerformanceFollower
 from talk.presenter.model import KEY_MESSAGE_BYTES_MAX, PresenterKey, StageKeys, decode_key
-from talk.presenter.state import PerformanceFollower, build_programme, presenter_moment
+from talk.presenter.state import presenter_moment
+from talk.presenter.timing import build_programme
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.performance import Performance
 from tui.draw.frame import Frame

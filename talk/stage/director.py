@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from talk.deck.grammar import node_number
+from talk.deck.grammar.conditions import node_number
 from talk.deck.model import (
     Act,
     Cue,

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from talk.stage.measures import MEASURES, UNKNOWN, Args, Evidence, Measure, MeasuredValue
+from talk.stage.evidence import UNKNOWN, Evidence, MeasuredValue
+from talk.stage.measures import MEASURES, Args, Measure
 from tui.status.details.key_detail import relation
 from tui.status.state.coverage import common_ring
 from tui.view.key_operation import KeyOperation

@@ -12,223 +12,23 @@ fail on a busy machine, whereas "no answers for two seconds" can't.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterable
-from typing import Final, TypeVar
+from collections.abc import Callable
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import Incident
-from cluster.config import MS
 from cluster.facts import (
-    Fact,
-    HintsDelivered,
-    HintStored,
-    MemberChanged,
-    NameLost,
-    NameWon,
-    PartitionFilled,
-    PulseReported,
-    RingChanged,
     RoomCounted,
-    RoomExited,
-    RoomMoved,
-    RoomStarted,
-    StallNoticed,
-    SupervisorEscalated,
-    SuspicionRaised,
-    SuspicionRefuted,
-    TermRefused,
-    TreeCompared,
-    WorkloadCounted,
-    WritesDiscarded,
 )
 from cluster.membership.members import MemberState, NodeId
 from talk.deck.model import Relation
+from talk.stage.evidence import REPORTS, UNKNOWN, Evidence, MeasuredValue
 from tui.status.health.masters import leaders
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import agreement, live_observers
 from tui.status.state.coverage import common_ring, partitions_by_replica_count, replicas_per_member
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView, KeyCopy
-
-_Key = TypeVar("_Key")
-KEPT_MAX: Final = 10_000
-"""Maximum number of entries that a slide keeps in each per-fact collection."""
-
-REPORTS: Final = "reports"
-"""What the total of a measured value counts if the value is a number of events."""
-
-
-class MeasuredValue(Struct, frozen=True):
-    """The value of a cluster metric and the total that it is part of, such as 0 lost out of 599
-    answers.
-    """
-
-    value: float | None
-    """The value, or None if it isn't known."""
-    of: int = 0
-    """The total or sample size. `of_what` names its unit."""
-    of_what: str = ""
-    fact: Fact | None = None
-    """The fact that determined the value, if there is one."""
-
-
-UNKNOWN: Final = MeasuredValue(None)
-
-
-class KeyEvidence(Struct, frozen=True):
-    """The reads and writes that one step of a lesson has sent, and the data that each node stores
-    for the step's key.
-    """
-
-    operations: tuple[KeyOperation, ...] = ()
-    copies: dict[str, tuple[KeyCopy, ...]] = {}
-
-
-class FactsSince:
-    """Statistics about the cluster events (facts) that have arrived since a given time."""
-
-    def __init__(self, view: ClusterView, at: int) -> None:
-        self.view = view
-        """The cluster view at the start time."""
-        self.at = at
-        self._earliest = at - 500 * MS
-        """Facts with an earlier timestamp are ignored, regardless of when they arrive."""
-        self.facts = 0
-        self.keys = KeyEvidence()
-        self.deaths: dict[tuple[NodeId, NodeId], Fact] = {}
-        """The first fact in which each observer declared a node dead, keyed by (observer, subject).
-        """
-        self.suspicions: dict[tuple[NodeId, NodeId], Fact] = {}
-        self.refutations: dict[NodeId, Fact] = {}
-        self.last: dict[str, Fact] = {}
-        """The latest fact for each key in `counts`."""
-        self.counts: Counter[str] = Counter()
-        self.restarts_us: list[int] = []
-        """Durations of room restarts after a crash or a node failure, in microseconds."""
-        self.lost_us: list[int] = []
-        """Downtime of each room that was handed over, in microseconds."""
-        self.merged: set[str] = set()
-        """Names of duplicate rooms whose states were merged."""
-        self.rooms_counted: dict[str, Fact] = {}
-        """The latest `RoomCounted` fact for each room."""
-        self.lag_us = 0
-        self.sent: Counter[str] = Counter()
-        """Number of messages sent, by kind, from the nodes' periodic reports."""
-        self.pulses_us: Counter[NodeId] = Counter()
-        """Microseconds covered by each node's periodic reports."""
-        self.load: WorkloadCounted | None = None
-        self.attempts = self.successes = 0
-        self.audits = 0
-        """Number of finished audits."""
-        self.silence_us = self._silent_us = 0
-        """The longest and the current period without a successful operation, in microseconds."""
-
-    def observe(self, facts: Iterable[Fact]) -> None:
-        for fact in facts:
-            if fact.at >= self._earliest:
-                self.facts += 1
-                self._count(fact)
-
-    def _count(self, fact: Fact) -> None:
-        match fact.payload:
-            case MemberChanged(claim=claim):
-                if claim.state is MemberState.DEAD:
-                    self._keep_first(self.deaths, (fact.node, claim.name), fact)
-            case SuspicionRaised(subject=subject):
-                self._keep_first(self.suspicions, (fact.node, subject), fact)
-            case SuspicionRefuted():
-                self._keep_first(self.refutations, fact.node, fact)
-                self._increment("refutations", fact)
-            case PulseReported() as pulse:
-                self.lag_us = max(self.lag_us, pulse.lag_us)
-                self.sent.update(pulse.sent)
-                self.pulses_us[fact.node] += pulse.interval_us
-            case WorkloadCounted() as load:
-                self._count_workload(load)
-            case StallNoticed():
-                self._increment("stalls", fact)
-            case _:
-                self._count_storage(fact)
-
-    def _count_storage(self, fact: Fact) -> None:
-        match fact.payload:
-            case HintStored():
-                self._increment("hints-stored", fact)
-            case HintsDelivered(delivered=delivered):
-                self._increment("hints-delivered", fact, delivered)
-            case TreeCompared(keys_repaired=keys):
-                self._increment("keys-repaired", fact, keys)
-            case PartitionFilled():
-                self._increment("partitions-filled", fact)
-            case RingChanged():
-                self._increment("ring-changes", fact)
-            case TermRefused():
-                self._increment("terms-refused", fact)
-            case WritesDiscarded(count=count):
-                self._increment("writes-discarded", fact, count)
-            case _:
-                self._count_rooms(fact)
-
-    def _count_rooms(self, fact: Fact) -> None:
-        match fact.payload:
-            case RoomStarted(why=reason, took_us=duration_us):
-                self._increment(f"rooms-{reason}", fact)
-                if reason in ("crashed", "died", "escalated") and len(self.restarts_us) < KEPT_MAX:
-                    self.restarts_us.append(duration_us)
-            case RoomExited(why=reason):
-                self._increment(f"exits-{reason}", fact)
-            case RoomMoved(lost_us=lost_us):
-                self._increment("rooms-handed-over", fact)
-                if len(self.lost_us) < KEPT_MAX:
-                    self.lost_us.append(lost_us)
-            case RoomCounted(room=room):
-                self.rooms_counted[room] = fact
-            case NameLost():
-                self._increment("names-lost", fact)
-            case NameWon(room=room):
-                self._increment("names-won", fact)
-                self.merged.add(room)
-            case SupervisorEscalated():
-                self._increment("escalations", fact)
-            case _:
-                pass
-
-    def _count_workload(self, load: WorkloadCounted) -> None:
-        before = self.load or self.view.load
-        self.load = load
-        self.attempts += load.attempts
-        self.successes += load.successes
-        self._silent_us = 0 if load.successes else self._silent_us + load.interval_us
-        self.silence_us = max(self.silence_us, self._silent_us)
-        self.audits += max(0, load.audits - (before.audits if before is not None else 0))
-
-    def counted(self, sort: str) -> MeasuredValue:
-        """Return how many events of the category `sort` have arrived, together with the most recent
-        one.
-        """
-        return MeasuredValue(float(self.counts[sort]), self.facts, REPORTS, self.last.get(sort))
-
-    def _increment(self, category: str, fact: Fact, count: int = 1) -> None:
-        self.counts[category] += count
-        self.last[category] = fact
-
-    def _keep_first(self, kept: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
-        if len(kept) < KEPT_MAX:
-            kept.setdefault(key, fact)
-
-
-class Evidence(Struct, frozen=True):
-    """The data from which a metric is computed: the cluster's state, the current time and
-    statistics about recent events.
-    """
-
-    view: ClusterView
-    now: int
-    since: FactsSince
-
 
 # --- data: acknowledged writes, lost writes and replicas -------------------------------------------
 

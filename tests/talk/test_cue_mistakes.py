@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from talk.check import check
-from talk.deck.grammar import suggest_keyword
+from talk.deck.grammar.tokens import suggest_keyword
 from talk.deck.model import Deck, Say
 from talk.report import summary_line
 from talk.stage.simulated import SimulatedBackend

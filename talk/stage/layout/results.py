@@ -6,9 +6,9 @@ from typing import Final
 
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
 from talk.stage.claims import Judgement, format_measurement, format_short_value, mark_of, role_of
+from talk.stage.evidence import REPORTS
 from talk.stage.layout.lines import Line, Span, centred, indented, wrap
 from talk.stage.layout.scene import StageScene
-from talk.stage.measures import REPORTS
 from tui.draw.frame import Ink
 from tui.draw.panel import first_fitting, fit
 from tui.view.text_width import pad, text_width

@@ -11,7 +11,7 @@ from cluster.experiments.pairs.model import PAIRS
 from talk.check import check
 from talk.deck import vocabulary
 from talk.deck.comments import COMMANDS, TALK_SETTINGS
-from talk.deck.grammar import CONTROL_STEPS
+from talk.deck.grammar.cue_block import CONTROL_STEPS
 from talk.deck.lint import lint, presenterm_warnings
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.vocabulary import LIVES, VERBS, keyword_reference

@@ -9,9 +9,11 @@ from contextlib import asynccontextmanager
 from cluster.config import MS, SECOND
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
+from talk.presenter.follower import PerformanceFollower
 from talk.presenter.model import PresenterCommand, PresenterMoment
 from talk.presenter.server import Notes
-from talk.presenter.state import PerformanceFollower, build_programme, presenter_moment
+from talk.presenter.state import presenter_moment
+from talk.presenter.timing import build_programme
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.measures import MEASURES
 from talk.stage.performance import Performance

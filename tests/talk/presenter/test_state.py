@@ -10,8 +10,9 @@ import pytest
 from cluster.config import SECOND
 from talk.deck.model import Deck, Slide
 from talk.deck.parser import read_deck
+from talk.presenter.cue_text import plain_lines
 from talk.presenter.model import StageMessage, decode_key
-from talk.presenter.state import build_programme, plain_lines
+from talk.presenter.timing import build_programme
 from talk.rehearsal import UNKNOWN, TalkTiming, TalkTimings
 from tests.talk.presenter.served_talk import presented, small
 

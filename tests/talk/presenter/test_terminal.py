@@ -12,13 +12,10 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from talk.presenter.server import NotesError
-from talk.presenter.terminal import (
-    TOKEN_REJECTED,
-    PresenterApp,
-    TerminalState,
-    connection_from_url,
-    paint,
-)
+from talk.presenter.terminal.app import PresenterApp
+from talk.presenter.terminal.connection import TOKEN_REJECTED, connection_from_url
+from talk.presenter.terminal.layout import paint
+from talk.presenter.terminal.panels import TerminalState
 from talk.rehearsal import TalkTiming, TalkTimings
 from tests.talk.presenter.served_talk import PresentedTalk, presented, served
 from tests.tui.picture import assert_golden, assert_known_roles

@@ -15,7 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from talk.stage.beam import BeamCluster, is_elixir_installed
+from talk.stage.beam.cluster import BeamCluster
+from talk.stage.beam.processes import is_elixir_installed
 from tui.status.health.rooms import check_rooms
 
 ROOT = Path(__file__).parents[3]

@@ -21,7 +21,7 @@ from talk.stage.claims import (
     format_measurement,
     is_met,
 )
-from talk.stage.measures import FactsSince, MeasuredValue
+from talk.stage.evidence import FactsSince, MeasuredValue
 from tui.view.model import ClusterView
 
 BEGAN = 1_000 * SECOND

@@ -10,7 +10,8 @@ from cluster.config import SECOND
 from cluster.facts import Fact, RoomCounted, StallNoticed, TermRefused
 from cluster.membership.members import NodeId
 from talk.deck.model import ALL
-from talk.stage.measures import MEASURES, UNKNOWN, Evidence, FactsSince
+from talk.stage.evidence import UNKNOWN, Evidence, FactsSince
+from talk.stage.measures import MEASURES
 from tests.talk.stage import stories
 from tui.view.model import ClusterView
 

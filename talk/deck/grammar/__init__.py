@@ -1,0 +1,1 @@
+"""Parsers for the contents of `live`, `cue` and `claim` blocks. Their errors suggest a correction."""

@@ -1,0 +1,95 @@
+"""Parser for claims: `SENTENCE: PREDICATE always|within TIME|at CUE`."""
+
+from __future__ import annotations
+
+from talk.deck.grammar.conditions import parse_predicate
+from talk.deck.grammar.cue_block import ALIAS, BlockContext
+from talk.deck.grammar.tokens import (
+    DeckSource,
+    shown,
+    suggest_keyword,
+)
+from talk.deck.model import (
+    DeckClaim,
+    When,
+)
+
+CLAIM_FORMS = (
+    "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"
+    ", or `pair NAME`"
+)
+
+
+def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
+    """Parse one line of a `claim` block. Return None if the line is blank or a comment."""
+    source = context.source
+    text = _strip_comment(text).strip()
+    if not text:
+        return None
+    words = text.split()
+    if words[0] == "pair" and ":" not in text:
+        return _parse_pair_claim(context, words, line)
+    sentence, colon, rest = text.rpartition(": ")
+    if not colon or not sentence.strip() or not rest.strip():
+        raise source.error(line, f"invalid claim {shown(text)}; write {CLAIM_FORMS}")
+    tokens = rest.split()
+    predicted = tokens[-2:] == ["as", "predicted"]
+    when, alias, within, measured = _parse_timing(
+        source, tokens[:-2] if predicted else tokens, line
+    )
+    condition = parse_predicate(source, " ".join(measured), line, context.measures)
+    sentence = sentence.strip().strip('"')
+    return DeckClaim(sentence, condition, when, alias, within, line=line, predicted=predicted)
+
+
+def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> DeckClaim:
+    if len(words) != 2:
+        raise context.source.error(
+            line, "`pair` takes one experiment name, as in `pair two-masters`"
+        )
+    if context.pairs is not None and words[1] not in context.pairs:
+        hint = suggest_keyword(words[1], sorted(context.pairs))
+        raise context.source.error(line, f"unknown experiment {shown(words[1])}; {hint}")
+    return DeckClaim("", None, "at", "end", pair=words[1], line=line)
+
+
+def _parse_timing(
+    source: DeckSource, words: list[str], line: int
+) -> tuple[When, str, int, list[str]]:
+    match words:
+        case [*measured, "always"]:
+            return "always", "", 0, measured
+        case [*measured, "always", "since", alias]:
+            return "always", _parse_cue_name(source, alias, line), 0, measured
+        case [*measured, "within", time]:
+            return "within", "", _parse_deadline(source, time, line), measured
+        case [*measured, "within", time, "of", alias]:
+            within = _parse_deadline(source, time, line)
+            return "within", _parse_cue_name(source, alias, line), within, measured
+        case [*measured, "at", alias]:
+            return "at", _parse_cue_name(source, alias, line), 0, measured
+        case _:
+            raise source.error(
+                line,
+                f"{shown(' '.join(words))} does not specify when the claim must hold; write "
+                f"{CLAIM_FORMS}",
+            )
+
+
+def _parse_deadline(source: DeckSource, text: str, line: int) -> int:
+    us = source.duration(text, line, "the claim's deadline")
+    if not us:
+        raise source.error(line, "the deadline must be greater than zero, as in `within 3s`")
+    return us
+
+
+def _parse_cue_name(source: DeckSource, text: str, line: int) -> str:
+    if not ALIAS.fullmatch(text):
+        raise source.error(line, f"{shown(text)} is not a valid cue name")
+    return text
+
+
+def _strip_comment(text: str) -> str:
+    if text.lstrip().startswith("#"):
+        return ""
+    return text.split(" # ")[0]

@@ -1,0 +1,410 @@
+"""Parser for the contents of `live`, `cue` and `claim` blocks.
+
+Error messages suggest a correction. `talk.deck.slide_draft` checks whether the nodes that a block
+refers to exist on the slide.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.config import ArchitectureName
+from cluster.faults import (
+    DELAY_MS_MAX,
+    LOST_PERCENT_MAX,
+    NOTHING,
+    parse_delay_ms,
+    parse_loss_percent,
+)
+from talk.deck.grammar.conditions import Measures, node_number, parse_predicate, room_number
+from talk.deck.grammar.live_block import parse_live
+from talk.deck.grammar.tokens import (
+    NUMBER,
+    DeckSource,
+    DeckWord,
+    parse_number,
+    shown,
+    suggest_keyword,
+)
+from talk.deck.limits import MISTAKES_MAX, DeckLimitError
+from talk.deck.model import (
+    Act,
+    Cue,
+    DeckError,
+    Freeze,
+    Hold,
+    Need,
+    Say,
+    Show,
+    Sleep,
+    Step,
+    Trigger,
+    Wait,
+)
+from talk.deck.vocabulary import (
+    ARCHITECTURES,
+    BEAM,
+    BEAM_ACTS,
+    KEEPS,
+    MASTER,
+    VERBS,
+    Verb,
+)
+
+# The parser needs only a measure's name, argument names and unit, so it doesn't import
+# `talk.stage.measures`.
+
+
+CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
+"""Keywords of the cue steps that don't act on the cluster."""
+TRIGGERS: Final = ("enter", "key", "after", "at")
+NODES_MAX: Final = 30
+"""Maximum number of nodes on a slide, which is the limit for a local cluster."""
+COUNT_MAX: Final = 100_000
+ROOMS_MAX: Final = 1000
+RATE_MAX: Final = 10_000.0
+END: Final = "end"
+"""Reserved cue name that refers to the moment when all cues of a slide have finished."""
+ALIAS: Final = re.compile(r"[a-z][a-z0-9-]*")
+
+
+class BlockContext(Struct, frozen=True):
+    """The context for parsing a block of a slide deck: the source file, and the names of the valid
+    metrics and experiments.
+
+    If a collection of names is None, any name is accepted.
+    """
+
+    source: DeckSource
+    measures: Measures | None = None
+    pairs: frozenset[str] | None = None
+    mistakes: list[DeckError] | None = None
+    """The errors collected so far, or None if parsing stops at the first error."""
+    more_verbs: Mapping[str, Verb] = {}
+    """The actions that cues can use in addition to `VERBS`."""
+
+    @contextmanager
+    def collect_errors(self) -> Generator[None]:
+        """Catch a `DeckError` in the `with` block and record it, so that parsing can continue.
+
+        If this context doesn't collect errors, the error propagates.
+        """
+        try:
+            yield
+        except DeckError as error:
+            if self.mistakes is None:
+                raise
+            if len(self.mistakes) >= MISTAKES_MAX:
+                message = f"parsing stopped after {MISTAKES_MAX} errors; fix those first"
+                raise DeckLimitError(message, error.line) from None
+            self.mistakes.append(error)
+
+    @property
+    def error_count(self) -> int:
+        """The number of errors collected so far."""
+        return len(self.mistakes or ())
+
+
+class CueBlock(Struct, frozen=True):
+    """The contents of one `cue` block."""
+
+    cue: Cue | None
+    need: Need | None
+
+
+def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBlock:
+    """Parse a `cue` block. Raise `DeckError` if it's invalid.
+
+    `lines` contains (line number, text) pairs, and `line` is the line number of the opening fence.
+    """
+    source = context.source
+    errors_before = context.error_count
+    entries: list[tuple[int, str, list[DeckWord]]] = []
+    for line_number, text in lines:
+        with context.collect_errors():
+            if words := source.tokenize(text, line_number):
+                entries.append((line_number, text, words))
+    if not entries and context.error_count > errors_before:
+        return CueBlock(None, None)
+    if not entries:
+        raise source.error(line, "this cue block is empty; add a step or remove the block")
+    need: Need | None = None
+    if _is_need(entries[0][2]):
+        line_number, text, _ = entries.pop(0)
+        with context.collect_errors():
+            need = _parse_need(source, source.tokenize_unquoted(text, line_number)[1:], line_number)
+        if not entries:
+            return CueBlock(None, need)
+    trigger, alias = Trigger(), ""
+    if entries[0][2][0].text in ("on", "after", "at"):
+        line_number, text, _ = entries.pop(0)
+        with context.collect_errors():
+            trigger, alias = _parse_trigger(
+                context, source.tokenize_unquoted(text, line_number), line_number
+            )
+    if not entries:
+        raise source.error(line, "this cue has no steps; add one, such as `kill n4`")
+    steps: list[Step] = []
+    for line_number, text, words in entries:
+        with context.collect_errors():
+            steps.append(_parse_step(context, words, text, line_number))
+    return CueBlock(Cue(trigger, tuple(steps), alias, line), need)
+
+
+# --- cues: cluster requirements and triggers -------------------------------------------------------------
+
+
+def _is_need(words: list[DeckWord]) -> bool:
+    """Return whether a line of a `cue` block declares the cluster that the slide requires.
+
+    `start` and `start nodes=5` are such declarations. `start n4` isn't, because it is an action
+    that starts one node.
+    """
+    rest = [word.text for word in words[1:]]
+    return words[0] == DeckWord("start") and all("=" in word or word == "fresh" for word in rest)
+
+
+def _parse_need(source: DeckSource, words: list[str], line: int) -> Need:
+    fields: dict[str, str] = {}
+    fresh = False
+    for word in words:
+        key, _, value = word.partition("=")
+        if word == "fresh":
+            fresh = True
+        elif key not in ("nodes", "architecture", "rooms", "answers"):
+            hint = suggest_keyword(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
+            raise source.error(line, f"unknown start option {shown(word)}; {hint}")
+        elif key in fields:
+            raise source.error(line, f"{key} is given twice")
+        else:
+            fields[key] = value
+    base = Need()
+    return Need(
+        nodes=_parse_integer(
+            source, fields.get("nodes", str(base.nodes)), 1, NODES_MAX, "nodes", line
+        ),
+        architecture=_parse_architecture(
+            source, fields.get("architecture", base.architecture), line
+        ),
+        rooms=_parse_integer(
+            source, fields.get("rooms", str(base.rooms)), 0, ROOMS_MAX, "rooms", line
+        ),
+        answers_per_s=_parse_rate(source, fields.get("answers", f"{base.answers_per_s:g}"), line),
+        fresh=fresh,
+        line=line,
+    )
+
+
+def _parse_architecture(source: DeckSource, text: str, line: int) -> ArchitectureName:
+    for name in ARCHITECTURES:
+        if name == text:
+            return name
+    hint = suggest_keyword(text, ARCHITECTURES)
+    raise source.error(line, f"unknown architecture {shown(text)}; {hint}")
+
+
+def _parse_integer(
+    source: DeckSource, text: str, minimum: int, maximum: int, label: str, line: int
+) -> int:
+    if not re.fullmatch(r"[0-9]{1,9}", text) or not minimum <= int(text) <= maximum:
+        raise source.error(
+            line, f"{label} must be a whole number from {minimum} to {maximum}, not {shown(text)}"
+        )
+    return int(text)
+
+
+def _parse_rate(source: DeckSource, text: str, line: int) -> float:
+    if not re.fullmatch(NUMBER, text) or parse_number(text) > RATE_MAX:
+        raise source.error(
+            line,
+            f"the `answers` option must be a rate per second from 0 to {RATE_MAX:g}, not {shown(text)}",
+        )
+    return parse_number(text)
+
+
+def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[Trigger, str]:
+    source, alias = context.source, ""
+    if len(words) >= 2 and words[-2] == "as":
+        alias, words = words[-1], words[:-2]
+        if not ALIAS.fullmatch(alias) or alias == END:
+            raise source.error(
+                line, f"invalid cue name {shown(alias)}; use a lowercase word other than `end`"
+            )
+    if words[0] == "on":
+        words = words[1:]
+    kind, rest = (words[0], words[1:]) if words else ("", [])
+    match kind, rest:
+        case "enter", []:
+            return Trigger("enter"), alias
+        case "key", []:
+            return Trigger("key"), alias
+        case "after", [time]:
+            delay = source.duration(time, line, "the cue's delay")
+            return Trigger("after", delay_us=delay), alias
+        case "at", [_, *_]:
+            condition = parse_predicate(source, " ".join(rest), line, context.measures)
+            return Trigger("at", predicate=condition), alias
+        case _:
+            raise source.error(
+                line,
+                f"invalid trigger {shown(' '.join(words) or 'on')}; write `on enter`, `on "
+                "key`, `after 2s` or `at PREDICATE`, optionally followed by `as NAME`",
+            )
+
+
+# --- cues: steps -----------------------------------------------------------------------------------------
+
+
+def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:
+    source, first = context.source, words[0].text
+    if _is_need(words):
+        raise source.error(line, "the `start` line must be the first line of the slide's first cue")
+    if first == "say":
+        return Say(_parse_caption(source, words[1:], line), line)
+    bare = source.tokenize_unquoted(text, line)
+    rest = bare[1:]
+    match first:
+        case "wait":
+            return _parse_wait(context, rest, line)
+        case "show":
+            return Show(parse_live(source, rest, line, context.pairs), line)
+        case "hide":
+            if rest:
+                raise source.error(line, "`hide` takes no arguments")
+            return Show(None, line)
+        case "sleep":
+            if len(rest) != 1:
+                raise source.error(line, "`sleep` takes one duration, as in `sleep 2s`")
+            return Sleep(source.duration(rest[0], line, "sleep"), line)
+        case "freeze" | "unfreeze" | "hold":
+            if rest:
+                raise source.error(line, f"{first} takes no arguments")
+            if first == "hold":
+                return Hold(line)
+            return Freeze(first == "freeze", line)
+        case _:
+            return _parse_action(context, bare, line)
+
+
+def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
+    source, name, args = context.source, words[0], words[1:]
+    verb = VERBS.get(name) or context.more_verbs.get(name)
+    if verb is None:
+        raise source.error(line, _unknown_step_message(name))
+    if not verb.least <= len(args) <= verb.most:
+        usage = f"`{name} {verb.takes}`" if verb.takes else f"`{name}` without arguments"
+        raise source.error(
+            line, f"wrong number of arguments in {shown(' '.join(words))}; write {usage}"
+        )
+    if name == BEAM:
+        _check_beam_action(source, args, line)
+    for arg, kind in zip(args, verb.takes.split(), strict=False):
+        _check_argument(context, name, arg, kind.strip("[]"), line)
+    if len(set(args)) < len(args):
+        raise source.error(line, f"{name} takes two different nodes, not {shown(' '.join(args))}")
+    return Act(name, tuple(args), line)
+
+
+def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
+    act, *targets = args
+    known = BEAM_ACTS.get(act)
+    if known is None:
+        raise source.error(
+            line, f"unknown BEAM action {shown(act)}; {suggest_keyword(act, BEAM_ACTS)}"
+        )
+    if len(targets) != min(1, len(known)) or not set(targets) <= set(known):
+        usage = f"`{BEAM} {act}` without arguments" if not known else f"`{BEAM} {act} {known[0]}`"
+        hint = f" (valid arguments are {known[0]} to {known[-1]})" if known else ""
+        raise source.error(
+            line, f"invalid arguments in {shown(' '.join(args))}; write {usage}{hint}"
+        )
+
+
+def _unknown_step_message(name: str) -> str:
+    if name in ("on", "after", "at"):
+        return "a cue can have only one trigger; open another ```cue block for this one"
+    return f"unknown step {shown(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
+
+
+def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
+    source = context.source
+    match kind:
+        case "NODE":
+            if arg != MASTER and not node_number(arg):
+                message = f"{name} takes a node, as in n4, or `{MASTER}`, not {shown(arg)}"
+                raise source.error(line, message)
+        case "NODE,NODE":
+            nodes = arg.split(",")
+            if not all(node_number(node) for node in nodes) or len(set(nodes)) < len(nodes):
+                raise source.error(
+                    line,
+                    f"invalid node list {shown(arg)} for `{name}`; use comma-separated names such as n1,n2",
+                )
+        case "COUNT":
+            _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
+        case "ROOM":
+            if not room_number(arg):
+                raise source.error(
+                    line, f"invalid room name {shown(arg)} for `{name}`; use a name such as room-7"
+                )
+        case "PAIR":
+            if context.pairs is not None and arg not in context.pairs:
+                hint = suggest_keyword(arg, sorted(context.pairs))
+                raise source.error(line, f"unknown experiment {shown(arg)}; {hint}")
+        case _:
+            _check_value_argument(source, name, arg, kind, line)
+
+
+def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, line: int) -> None:
+    match kind:
+        case "SHARE":
+            if parse_loss_percent(arg) < 0:
+                raise source.error(
+                    line,
+                    f"invalid packet loss {shown(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`",
+                )
+        case "KEEP":
+            if arg not in KEEPS:
+                raise source.error(
+                    line, f"{name}: unknown keep mode {shown(arg)}; {suggest_keyword(arg, KEEPS)}"
+                )
+        case "TIME":
+            if parse_delay_ms(arg) < 0:
+                maximum = f"{DELAY_MS_MAX // 1_000}s"
+                raise source.error(
+                    line,
+                    f"invalid delay {shown(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`",
+                )
+        case _:
+            pass
+
+
+def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:
+    source, fallback = context.source, False
+    if words[-2:] == ["else", "fallback"]:
+        words, fallback = words[:-2], True
+    if len(words) < 3 or words[-2] != "within":
+        raise source.error(
+            line,
+            "`wait` needs a timeout; write `wait PREDICATE within 3s`, optionally followed "
+            "by `else fallback`",
+        )
+    condition = parse_predicate(source, " ".join(words[:-2]), line, context.measures)
+    within = source.duration(words[-1], line, "the timeout")
+    if not within:
+        raise source.error(line, "the timeout must be greater than zero, as in `within 3s`")
+    return Wait(condition, within, fallback, line)
+
+
+def _parse_caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
+    if len(words) != 1 or not words[0].quoted:
+        raise source.error(line, 'a caption must be in quotes, as in: say "Nobody is in charge."')
+    text = words[0].text.replace("\\n", "\n").strip()
+    if not text:
+        raise source.error(line, "this caption is empty; add text or remove the line")
+    return text

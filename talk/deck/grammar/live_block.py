@@ -1,0 +1,128 @@
+"""Parser for diagrams: `KIND [SUBJECT] [key=value ...] [place=right|below|whole]`."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from talk.deck.grammar.tokens import (
+    NUMBER,
+    DeckSource,
+    shown,
+    suggest_keyword,
+)
+from talk.deck.model import (
+    Live,
+    Place,
+)
+from talk.deck.vocabulary import (
+    AUDIT,
+    BAR_OPTIONS,
+    BEAM,
+    BEAM_PICTURES,
+    COMPANIONS,
+    LIVES,
+    OVERLAYS,
+    PLACES,
+    STOPS,
+    PictureKind,
+)
+
+_OPTION: Final = re.compile(r"([^\s=]+)=(\S+)")
+BAR_VALUE: Final = re.compile(rf"({NUMBER})(\S*)")
+"""The value of a bar in the `bars` diagram: a number and an optional unit."""
+
+
+def parse_live(
+    source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None
+) -> Live:
+    """Parse the name and arguments of a live diagram, such as `ring` or `pair two-masters`.
+
+    `pairs` contains the valid experiment names. If `pairs` is None, any name is accepted.
+    """
+    if not words:
+        raise source.error(line, f"missing diagram name; {suggest_keyword('', LIVES)}")
+    kind = LIVES.get(words[0])
+    if kind is None:
+        raise source.error(
+            line, f"unknown diagram {shown(words[0])}; {suggest_keyword(words[0], LIVES)}"
+        )
+    subjects = [word for word in words[1:] if "=" not in word]
+    options: dict[str, str] = {}
+    for word in words[1:]:
+        if "=" in word:
+            match = _OPTION.fullmatch(word)
+            if match is None:
+                raise source.error(
+                    line, f"an option must have the form key=value, not {shown(word)}"
+                )
+            if match[1] in options:
+                raise source.error(line, f"{match[1]} is given twice")
+            options[match[1]] = match[2]
+    place = _parse_placement(source, options.pop("place", kind.place), line)
+    subject = _parse_subject(source, kind, subjects, line)
+    if kind.name == "pair" and pairs is not None and subject not in pairs:
+        raise source.error(
+            line, f"unknown experiment {shown(subject)}; {suggest_keyword(subject, pairs)}"
+        )
+    if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
+        hint = suggest_keyword(subject, BEAM_PICTURES)
+        raise source.error(line, f"unknown BEAM diagram {shown(subject)}; {hint}")
+    if kind.name == "overlay" and subject and subject not in OVERLAYS:
+        raise source.error(
+            line, f"unknown overlay wave {shown(subject)}; {suggest_keyword(subject, OVERLAYS)}"
+        )
+    if kind.name == "phone" and subject not in ("", AUDIT):
+        raise source.error(
+            line, f"unexpected argument {shown(subject)}; write `phone` or `phone {AUDIT}`"
+        )
+    live = Live(kind.name, subject, options, place, line)
+    _check_diagram_options(source, live, line)
+    return live
+
+
+def _check_diagram_options(source: DeckSource, live: Live, line: int) -> None:
+    if live.kind == "architecture" and live.subject and live.subject not in STOPS:
+        raise source.error(
+            line,
+            f"unknown architecture {shown(live.subject)}; {suggest_keyword(live.subject, STOPS)}",
+        )
+    if live.kind == "bars":
+        _check_bars(source, live.options, line)
+    elif (companion := live.options.get("with")) is not None and companion not in COMPANIONS:
+        hint = suggest_keyword(companion, COMPANIONS)
+        raise source.error(line, f"unknown `with` diagram {shown(companion)}; {hint}")
+
+
+def _check_bars(source: DeckSource, options: dict[str, str], line: int) -> None:
+    bars = {label: value for label, value in options.items() if label not in BAR_OPTIONS}
+    for label, value in bars.items():
+        if not BAR_VALUE.fullmatch(value):
+            raise source.error(
+                line, f"the bar {shown(label)} needs a number, as in 83%, not {shown(value)}"
+            )
+    if bars and "source" not in options:
+        raise source.error(line, "bars with figures need a source, as in `source=load_test`")
+    if options.get("best", "low") not in ("low", "high"):
+        raise source.error(line, "the `best` option must be `low` or `high`")
+
+
+def _parse_subject(source: DeckSource, kind: PictureKind, subjects: list[str], line: int) -> str:
+    parameters = kind.takes.split()
+    if len(subjects) > len(parameters):
+        usage = " ".join((kind.name, *parameters))
+        raise source.error(
+            line, f"unexpected argument {shown(subjects[len(parameters)])}; write `{usage}`"
+        )
+    if not subjects and parameters and not parameters[0].startswith("["):
+        raise source.error(line, f"missing argument; write `{kind.name} {kind.takes}`")
+    return subjects[0] if subjects else ""
+
+
+def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
+    for place in PLACES:
+        if place == text:
+            return place
+    raise source.error(
+        line, f"the `place` option must be one of {', '.join(PLACES)}, not {shown(text)}"
+    )

@@ -1,0 +1,229 @@
+"""Describes a slide's cues, and the effect of the next key press, for the presenter."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import takewhile
+from typing import Final
+
+from talk.deck.model import Act, Cue, Freeze, Hold, Live, Need, Say, Show, Slide, Step, Wait
+from talk.presenter.follower import BegunStep, PerformanceFollower
+from talk.presenter.model import (
+    LineState,
+    StepLine,
+)
+from talk.stage.director import CueRun, Director
+from tui.view.format import duration, number
+
+CUES_MAX: Final = 60
+"""Maximum number of cue steps to list for one slide."""
+
+
+def describe_step(step: Step) -> str:
+    """Describe a cue step for the presenter."""
+    match step:
+        case Act(verb=verb, args=args):
+            return " ".join((verb, *args))
+        case Wait(predicate=predicate):
+            return f"wait until {predicate.text}"
+        case Hold():
+            return "hold"
+        case Say(text=text):
+            return f"caption “{text}”"
+        case Show(live=live):
+            return f"show {describe_diagram(live)}" if live is not None else "hide the diagram"
+        case Freeze(on=on):
+            return "freeze the diagram" if on else "unfreeze the diagram"
+        case _:
+            return f"sleep for {duration(step.us)}"
+
+
+def describe_diagram(live: Live) -> str:
+    return f"{live.kind} {live.subject}".rstrip()
+
+
+def step_lines(
+    director: Director, follower: PerformanceFollower, now: int, stretch: float
+) -> list[StepLine]:
+    """Return a status line for each step of the current slide's cues. `now` is the cluster's clock."""
+    result: list[StepLine] = []
+    ahead = False
+    for place, run in enumerate(director.runs):
+        timing = follower.steps[place] if place < len(follower.steps) else {}
+        for index, step in enumerate(run.cue.steps):
+            line = _step_line(run, index, step, timing.get(index), now, stretch)
+            if line.state == "then" and not run.over:
+                line = _upcoming_line(director, run, index, step, first=not ahead)
+                ahead = True
+            result.append(line)
+    return result[:CUES_MAX]
+
+
+def _upcoming_line(
+    director: Director, run: CueRun, index: int, step: Step, *, first: bool
+) -> StepLine:
+    state: LineState = "next" if first else "then"
+    if run.state == "pending" and index == 0:
+        return StepLine(
+            state, describe_step(step), describe_trigger(run.cue, back=director.came_back)
+        )
+    return StepLine(
+        state,
+        describe_step(step),
+        "press space" if isinstance(step, Hold) else _describe_timeout(step),
+    )
+
+
+def _describe_timeout(step: Step) -> str:
+    return f"within {number(step.within_us / 1e6)} s" if isinstance(step, Wait) else ""
+
+
+def describe_trigger(cue: Cue, *, back: bool) -> str:
+    trigger = cue.trigger
+    if back or trigger.kind == "key":
+        return "press space"
+    if trigger.kind == "after":
+        return f"{number(trigger.delay_us / 1e6)} s after the slide is entered"
+    if trigger.predicate is not None:
+        return f"when {trigger.predicate.text}"
+    return "on entering the slide"
+
+
+def _step_line(
+    run: CueRun, index: int, step: Step, timing: BegunStep | None, now: int, stretch: float
+) -> StepLine:
+    """Return the line that the presenter view shows for one step of a slide's script.
+
+    An upcoming step is marked with the state "then".
+    """
+    text = describe_step(step)
+    started_s = timing.began_s if timing is not None else -1.0
+    if run.state == "pending" or index > run.at:
+        return StepLine("skipped" if run.over else "then", text, "not run" if run.over else "")
+    if index < run.at:
+        return _finished_line(
+            step, text, started_s, timing.took_us if timing is not None else 0, stretch
+        )
+    match run.state:
+        case "failed":
+            return StepLine("failed", text, run.said or "the step failed", started_s)
+        case "skipped":
+            return StepLine("skipped", text, "skipped", started_s)
+        case "holding":
+            return StepLine("now", text, "press space", started_s)
+        case "waiting" | "late":
+            state: LineState = "late" if run.state == "late" else "now"
+            return StepLine(
+                state, text, _describe_wait(step, now - run.step_began, stretch), started_s
+            )
+        case _:
+            return StepLine("now", text, duration(max(0, now - run.step_began)), started_s)
+
+
+def _finished_line(
+    step: Step, text: str, started_s: float, duration_us: int, stretch: float
+) -> StepLine:
+    match step:
+        case Act():
+            return StepLine("done", text, f"done in {duration(duration_us)}", started_s)
+        case Wait(within_us=within):
+            late = duration_us > within * stretch
+            timing_text = f"{duration(duration_us)}, limit {number(within / 1e6)} s"
+            return StepLine(
+                "late" if late else "done",
+                text,
+                f"late: {timing_text}" if late else timing_text,
+                started_s,
+            )
+        case Hold():
+            return StepLine("done", text, f"held {duration(duration_us)}", started_s)
+        case _:
+            return StepLine("done", text, "", started_s)
+
+
+def _describe_wait(step: Step, waited: int, stretch: float) -> str:
+    so_far = f"{max(0, waited) / 1e6:.1f} s"
+    if not isinstance(step, Wait):
+        return so_far
+    allowed = f"{number(step.within_us / 1e6)} s"
+    if stretch >= 1.05:
+        allowed += f" × {stretch:.1f} on this machine"
+    return f"{so_far} of {allowed}"
+
+
+def _describe_next_action(steps: Sequence[Step]) -> str:
+    """Describe the first action that comes before the next `hold` step. If there is no such action,
+    describe the first step.
+
+    The first step of a cue often only changes the diagram, but the speaker needs to know which
+    fault the cue injects.
+    """
+    until_hold = takewhile(lambda step: not isinstance(step, Hold), steps)
+    return describe_step(next((step for step in until_hold if isinstance(step, Act)), steps[0]))
+
+
+def describe_space_key(director: Director) -> str:
+    """Describe what the space bar does now. This mirrors the logic of `Director.forward`."""
+    if director.preparing:
+        return "no effect until the cluster is ready"
+    runs = director.runs
+    for run in runs:
+        if run.state == "holding":
+            then = run.cue.steps[run.at + 1 :]
+            return f"continue: {_describe_next_action(then)}" if then else "release the hold"
+    if director.step < director.slide.steps:
+        return f"reveal: {_first_revealed_line(director.slide, director.step + 1)}"
+    for run in runs:
+        if run.state == "pending" and (director.came_back or run.cue.trigger.kind == "key"):
+            steps = run.cue.steps
+            return f"run: {_describe_next_action(steps)}" if steps else "start a cue"
+    for run in runs:
+        if run.state in ("running", "waiting", "late"):
+            step_text = describe_step(run.step) if run.step is not None else "a cue"
+            return f"press twice to skip “{step_text}”"
+    following = director.following
+    if following is None:
+        return "no effect on the last slide"
+    return f"next slide: {following.title}"
+
+
+def _first_revealed_line(slide: Slide, step: int) -> str:
+    for block in slide.blocks:
+        if block.step == step:
+            return plain_lines(slide, step)[0] if plain_lines(slide, step) else "more"
+    return "more"
+
+
+def plain_lines(slide: Slide, step: int | None = None, *, code: bool = True) -> list[str]:
+    """Return a slide's content as unstyled lines.
+
+    If `step` is given, include only the content that this step reveals. If `code` is false,
+    abbreviate each code block to its first line.
+    """
+    result: list[str] = []
+    for block in slide.blocks:
+        if step is not None and block.step != step:
+            continue
+        if block.kind == "table":
+            result += ["  ".join(row) for row in block.rows]
+            continue
+        texts = ["".join(text for text, _ in runs) for runs in block.lines]
+        if block.kind == "code":
+            result += texts if code or len(texts) < 2 else [f"{texts[0]} …"]
+            continue
+        mark = f"{block.number}. " if block.kind == "number" else "▸ "
+        paragraph = " ".join(texts)
+        result.append(mark + paragraph if block.kind in ("item", "number") else paragraph)
+    return result
+
+
+def describe_entry(slide: Slide, need: Need | None) -> str:
+    """Describe what happens to the cluster when a slide is entered."""
+    parts: list[str] = []
+    if slide.need is not None and need is not None:
+        parts.append(f"{need.nodes} nodes, {need.architecture}")
+    for cue in slide.cues:
+        acts = [step for step in cue.steps if isinstance(step, Act)]
+        if cue.trigger.kind == "enter" and acts:
+            parts.append(describe_step(acts[0]))
+    return "; ".join(parts)

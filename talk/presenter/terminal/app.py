@@ -1,0 +1,175 @@
+"""The terminal presenter view: notes, current slide, cues, claims, pace and recovery shortcuts.
+
+A terminal of at least 100 columns and 30 rows gets the full two-column layout. A smaller one
+prioritizes notes, cues and claims. Whenever lines don't fit, the view shows how many are hidden.
+The notes can be scrolled.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Mapping
+from time import localtime, strftime
+from typing import ClassVar, Final
+
+from textual import events
+from textual.app import App, ComposeResult
+from textual.binding import Binding, BindingType
+
+from talk.presenter.model import (
+    PresenterCommand,
+    PresenterMoment,
+    Programme,
+    StageMessage,
+)
+from talk.presenter.terminal.connection import PresenterConnection
+from talk.presenter.terminal.layout import paint
+from talk.presenter.terminal.panels import TerminalState
+from tui.dashboard.frame_widget import FrameView
+from tui.draw.frame import Frame
+from tui.draw.themes import AppearanceOptions, initial_appearance
+
+CLOCK_S: Final = 0.5
+TYPED_MAX: Final = 4
+KEY_COMMANDS: Final[dict[str, PresenterCommand]] = {
+    "space,right,enter,pagedown,l,n": "next",
+    "left,backspace,pageup,h,p": "back",
+    "N": "again",
+    "R": "recording",
+    "S": "still",
+    "B,full_stop": "black",
+}
+
+
+class PresenterApp(App[int]):
+    CSS = "Screen { background: #121212; overflow: hidden; }"  # verbatim
+    ENABLE_COMMAND_PALETTE = False
+    BINDINGS: ClassVar[list[BindingType]] = [
+        *(
+            Binding(keys, f"ask('{do}')", show=False, priority=True)
+            for keys, do in KEY_COMMANDS.items()
+        ),
+        Binding("g", "type", show=False, priority=True),
+        Binding("up,k", "scroll(-1)", show=False, priority=True),
+        Binding("down,j", "scroll(1)", show=False, priority=True),
+        Binding("q,ctrl+c", "leave", show=False, priority=True),
+    ]
+
+    def __init__(
+        self,
+        line: PresenterConnection,
+        appearance: AppearanceOptions,
+        environ: Mapping[str, str] = os.environ,
+    ) -> None:
+        super().__init__(ansi_color=True)
+        self.appearance = initial_appearance(appearance, environ)
+        self.exit_reason = ""
+        """The error that made the view exit, or an empty string."""
+        self._connection = line
+        self._canvas = FrameView(self.appearance)
+        self._programme: Programme | None = None
+        self._moment: PresenterMoment | None = None
+        self._disconnect_reason = "waiting for the stage"
+        self._scroll = 0
+        self._typed: str | None = None
+        self._listener_task: asyncio.Task[None] | None = None
+        self._send_tasks: set[asyncio.Task[bool]] = set()
+
+    def compose(self) -> ComposeResult:
+        yield self._canvas
+
+    def on_mount(self) -> None:
+        self._listener_task = asyncio.create_task(self._listen())
+        self.set_interval(CLOCK_S, self.show)
+
+    async def _listen(self) -> None:
+        await self._connection.run(self._on_stage_message, self._on_disconnected)
+        self.exit_reason = self._connection.refused
+        self.exit(1)
+
+    def _on_stage_message(self, message: StageMessage) -> None:
+        self._disconnect_reason = ""
+        if isinstance(message, Programme):
+            self._programme = message
+            return
+        if self._moment is None or message.number != self._moment.number:
+            self._scroll = 0
+        self._moment = message
+        self.show()
+
+    def _on_disconnected(self, reason: str) -> None:
+        self._disconnect_reason = reason
+        self.show()
+
+    # --- keys ------------------------------------------------------------------------------------
+
+    def action_ask(self, do: PresenterCommand) -> None:
+        """Send a key press to the stage, unless a slide number is being typed."""
+        if self._typed is None:
+            self._send_key(do)
+
+    def action_type(self) -> None:
+        self._typed = ""
+        self.show()
+
+    def action_scroll(self, by: int) -> None:
+        self._scroll = max(0, self._scroll + by)
+        self.show()
+
+    def action_leave(self) -> None:
+        if self._listener_task is not None:
+            self._listener_task.cancel()
+        self.exit(0)
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:  # noqa: ARG002
+        """Disable every action except quitting while a slide number is being typed."""
+        return action == "leave" or self._typed is None
+
+    def on_key(self, event: events.Key) -> None:
+        if self._typed is None:
+            return
+        event.stop()
+        if event.key == "enter":
+            typed, self._typed = self._typed, None
+            if typed and self._programme and 1 <= int(typed) <= len(self._programme.cards):
+                self._send_key("go", int(typed))
+        elif event.key == "escape":
+            self._typed = None
+        elif event.key == "backspace":
+            self._typed = self._typed[:-1]
+        elif (event.character or "") in "0123456789" and event.character:
+            self._typed = (self._typed + event.character)[:TYPED_MAX]
+        self.show()
+
+    def _send_key(self, command: PresenterCommand, slide: int = 0) -> None:
+        task = asyncio.create_task(self._connection.send_key(command, slide))
+        self._send_tasks.add(task)
+        task.add_done_callback(self._send_tasks.discard)
+
+    # --- rendering -------------------------------------------------------------------------------
+
+    def show(self) -> None:
+        width, height = self._canvas.size
+        if width and height:
+            self._canvas.show(self.picture(width, height))
+
+    def picture(self, width: int, height: int) -> Frame:
+        if self._programme is None or self._moment is None:
+            frame = Frame(width, height)
+            frame.text(
+                2, 1, (self._disconnect_reason or "waiting for the stage")[: width - 4], "muted"
+            )
+            frame.text(2, 3, "q quits"[: width - 4], "muted")
+            return frame
+        state = TerminalState(
+            time=strftime("%H:%M:%S", localtime()),
+            scroll=self._scroll,
+            typed=self._typed,
+            broken=self._disconnect_reason,
+            glyphs=self.appearance.glyphs,
+        )
+        return paint(self._programme, self._moment, state, width, height)
+
+    def on_frame_view_resized(self) -> None:
+        self.show()

@@ -1,0 +1,143 @@
+"""The two layouts of the terminal presenter view."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from talk.presenter.model import (
+    PresenterMoment,
+    Programme,
+)
+from talk.presenter.terminal.panels import WIDE, PresenterPainter, TerminalState, clipped
+from tui.draw.frame import Frame
+from tui.draw.frame import StyledText as Runs
+
+SMALL: Final = (40, 12)
+"""Minimum (columns, rows) for the narrow layout. Below this size, only the header and the space bar
+hint appear.
+"""
+
+
+def paint(
+    programme: Programme, moment: PresenterMoment, state: TerminalState, width: int, height: int
+) -> Frame:
+    page = PresenterPainter(programme, moment, state, width, height)
+    page.head()
+    if width < SMALL[0] or height < SMALL[1]:
+        page.space(height - 1)
+    elif width >= WIDE[0] and height >= WIDE[1]:
+        _paint_wide(page)
+    else:
+        _paint_narrow(page)
+    return page.frame
+
+
+LEAST: Final = (2, 3, 1, 1)
+"""Minimum rows for the claims, the cues, the slide text and the next slide in the wide layout."""
+FIRST: Final = (0, 1, 0, 1, 2, 3)
+"""The order in which the sections in `LEAST` receive spare rows, one row at a time. The claims and
+the cues receive twice as many, because the speaker can't see them in full on the stage.
+"""
+
+
+def _paint_wide(page: PresenterPainter) -> None:
+    """Draw the two-column layout. The notes get a full column, so that the speaker doesn't have to
+    scroll.
+    """
+    frame, moment = page.frame, page.moment
+    width, height = frame.width, frame.height
+    left, middle = 3, width * 55 // 100
+    column, side = middle - left - 3, width - middle - 4
+    ways = -(-len(moment.ways) // 2)
+    bottom = height - 8 - ways  # Reserve rows for the cluster, shortcuts, overview and footer.
+    page.rule(1)
+    frame.text(1, 2, "NOTES", "muted")
+    page.lines(left, 3, bottom, page.notes(column), more=", ↓ scrolls" if not page.ascii else "")
+    placeholder: list[Runs] = [[("none on this slide", "muted")]]
+    step = f", step {moment.step} of {moment.steps}" if moment.steps else ""
+    next_slide = ""
+    if moment.following is not None:
+        next_slide = f", {moment.following.position or moment.following.number}"
+    claims = page.claims(side) or placeholder
+    words, following = page.words(side), page.following(side)
+    wanted = (len(claims), max(1, len(moment.cues)), len(words), len(following))
+    rows = _allocate_rows(wanted, bottom - 2 - 2 * len(wanted) + 1)
+    cues = page.cues(side, rows[1]) or placeholder
+    heads = ("CLAIMS ON THIS SLIDE", "CUES", f"ON STAGE NOW{step}", f"NEXT{next_slide}")
+    y = 2
+    for head, lines, available in zip(heads, (claims, cues, words, following), rows, strict=True):
+        frame.text(middle, y, head, "muted")
+        y = page.lines(middle + 2, y + 1, y + 1 + available, lines) + 1
+    page.rule(bottom)
+    _paint_cluster_status(page, bottom + 1)
+    for index, way in enumerate(moment.ways):
+        x, y = (left, middle)[index % 2], bottom + 2 + index // 2
+        frame.text(x, y, way.key, "key" if way.can else "faint")
+        available = (middle - 2 if x == left else width - 1) - x - 3
+        frame.text(x + 3, y, clipped(way.text, available), "" if way.can else "faint")
+    page.strip(height - 6)
+    page.pace(height - 4)
+    page.space(height - 2)
+    page.foot()
+
+
+def _allocate_rows(wanted: Sequence[int], available: int) -> list[int]:
+    """Divide the available rows among the sections of the presenter view. Each section gets its
+    minimum, and the remaining rows are assigned round-robin.
+    """
+    rows = [min(*pair) for pair in zip(wanted, LEAST, strict=True)]
+    while sum(rows) < available and rows != list(wanted):
+        for part in FIRST:
+            if rows[part] < wanted[part] and sum(rows) < available:
+                rows[part] += 1
+    return rows
+
+
+def _paint_narrow(page: PresenterPainter) -> None:
+    frame, moment = page.frame, page.moment
+    width, height = frame.width, frame.height
+    claims = page.claims(width - 5, usual=False)
+    notes = page.notes(width - 6)
+    short = height < 20
+    below = 2 if short else 5  # Reserve rows for the next slide, pace, status line and footer.
+    available = height - 3 - below
+    shown = min(len(claims), max(1, available // 3))
+    cues = max(
+        1, min(len(moment.cues), max(3, available - shown - min(len(notes), available * 2 // 3)))
+    )
+    claims_at = height - below - shown - 1
+    cues_at = claims_at - cues - 1
+    page.lines(3, 1, cues_at, notes, more=", ↓ scrolls" if not page.ascii else "")
+    page.rule(cues_at)
+    placeholder: list[Runs] = [[("no cues on this slide", "muted")]]
+    page.lines(3, cues_at + 1, claims_at, page.cues(width - 5, cues) or placeholder)
+    page.rule(claims_at)
+    page.lines(3, claims_at + 1, height - below, claims)
+    if short:
+        page.space(height - 2)
+        page.foot()
+        return
+    next_slide = moment.following
+    if next_slide is not None:
+        live = f" (live: {next_slide.live})" if next_slide.live else ""
+        after = frame.text(
+            1, height - 5, f"next     {next_slide.position or next_slide.number}  ", "muted"
+        )
+        frame.text(after, height - 5, clipped(next_slide.title + live, width - after - 2))
+    if moment.states:
+        frame.right(width - 2, height - 5, ", ".join(moment.states), "suspect")
+    page.pace(height - 4)
+    page.space(height - 2)
+    page.foot()
+
+
+def _paint_cluster_status(page: PresenterPainter, y: int) -> None:
+    moment = page.moment
+    x = page.frame.text(1, y, "CLUSTER", "muted") + 3
+    label = ", ".join(filter(None, (moment.cluster, moment.machine)))
+    x = page.frame.text(x, y, clipped(label, page.frame.width - x - 1)) + 3
+    available = page.frame.width - x - 1
+    if moment.verdict and available > 24:
+        role = {"good": "good", "warn": "warn", "bad": "bad"}.get(moment.tone, "muted")
+        page.frame.text(x, y, clipped(moment.verdict, available), role)

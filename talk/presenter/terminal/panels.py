@@ -1,0 +1,379 @@
+"""Draws the panels of the terminal presenter view."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from textwrap import wrap
+from typing import Final
+
+from msgspec import Struct
+
+from talk.presenter.key_presses import KEY_ROLE, wrap_note
+from talk.presenter.model import (
+    Against,
+    ClaimLine,
+    LineState,
+    PresenterMoment,
+    Programme,
+    SlideCard,
+    TalkClocks,
+)
+from talk.presenter.model import StepLine as ModelLine
+from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
+from tui.draw.frame import Frame
+from tui.draw.frame import StyledText as Runs
+from tui.draw.panel import fit
+from tui.glyphs import GlyphSet
+from tui.view.format import elapsed
+from tui.view.text_width import text_width
+
+LATE_S: Final = 120
+"""Seconds behind schedule above which the delay is displayed as an error instead of a warning."""
+
+
+def describe_pace(clock: TalkClocks, *, long: bool) -> tuple[str, str]:
+    """Return the text and style role that show how far the talk is ahead of or behind schedule."""
+    against: Against = clock.against
+    if not against:
+        return "", ""
+    baseline = f" the {against}" if long else ""
+    if clock.behind_s > 0:
+        role = "bad" if clock.behind_s > LATE_S else "warn"
+        return f"{elapsed(clock.behind_s)} behind{baseline}", role
+    if clock.behind_s < 0:
+        return f"{elapsed(-clock.behind_s)} ahead{' of' + baseline if long else ''}", "good"
+    return f"on {against}" if against == "plan" else "as rehearsed", "good"
+
+
+def format_minutes(card: SlideCard) -> str:
+    """Format a slide's expected duration in minutes, such as `2` or `.5`."""
+    planned = card.usual_s if card.usual_s is not None else card.plan_s
+    return f"{planned / 60:.0f}" if planned >= 57 else f"{planned / 60:.1f}"[1:] if planned else ""
+
+
+def card_label(card: SlideCard) -> str:
+    """Return a slide's label in the overview: its number, or `?` and the question's number."""
+    return f"?{card.label}" if card.kind == "question" else card.label
+
+
+def visible_range(cells: Sequence[int], here: int, room: int) -> tuple[int, int]:
+    """Choose the items of a horizontal list that fit in `room` columns, around the item at index
+    `here`.
+
+    `cells` contains each item's width. Return the start index and the exclusive end index.
+    """
+    first, last, used = here, here + 1, cells[here]
+    while True:
+        grown = False
+        if last < len(cells) and used + cells[last] <= room:
+            used, last, grown = used + cells[last], last + 1, True
+        if first and used + cells[first - 1] <= room:
+            used, first, grown = used + cells[first - 1], first - 1, True
+        if not grown:
+            return first, last
+
+
+def clipped(text: str, room: int) -> str:
+    """Truncate text to `room` cells, ending it with an ellipsis if it was shortened."""
+    return fit(text, room) if room > 1 or text_width(text) <= room else ""
+
+
+WIDE: Final = (100, 30)
+"""Minimum (columns, rows) for the two-column layout."""
+CUE_MARKS: Final[dict[LineState, str]] = {
+    "done": "✓",
+    "now": "▶",
+    "late": "!",
+    "failed": "✕",
+    "skipped": "–",
+    "next": "·",
+    "then": "·",
+}
+CUE_ASCII: Final[dict[LineState, str]] = {
+    "done": "+",
+    "now": ">",
+    "late": "!",
+    "failed": "X",
+    "skipped": "-",
+    "next": ".",
+    "then": ".",
+}
+CUE_ROLES: Final[dict[LineState, str]] = {
+    "done": "alive",
+    "now": "title",
+    "late": "suspect",
+    "failed": "dead",
+    "skipped": "muted",
+    "next": "",
+    "then": "muted",
+}
+KEYS: Final = (
+    ("space", "next"),
+    ("←", "back"),
+    ("g", "slide"),
+    ("R", "recording"),
+    ("N", "restart"),
+    ("S", "hide"),
+    ("B", "black"),
+    ("q", "quit"),
+    ("↑↓", "notes"),
+)
+
+
+class TerminalState(Struct, frozen=True):
+    """The local state of the terminal view: scroll position, typed input and connection status."""
+
+    time: str = ""
+    """The formatted time of day."""
+    scroll: int = 0
+    """Number of lines by which the notes are scrolled."""
+    typed: str | None = None
+    """The digits typed at the go-to-slide prompt, or None if the prompt is closed."""
+    broken: str = ""
+    """The reason for the disconnection, or an empty string while connected."""
+    glyphs: GlyphSet = "braille"
+
+
+class PresenterPainter:
+    """Draws the sections of the terminal presenter view into a frame."""
+
+    def __init__(
+        self,
+        programme: Programme,
+        moment: PresenterMoment,
+        state: TerminalState,
+        width: int,
+        height: int,
+    ) -> None:
+        self.programme, self.moment, self.state = programme, moment, state
+        self.frame = Frame(width, height)
+        self.ascii = state.glyphs == "ascii"
+
+    # --- sections --------------------------------------------------------------------------------
+
+    def rule(self, y: int) -> None:
+        self.frame.text(1, y, ("-" if self.ascii else "─") * (self.frame.width - 2), "rule")
+
+    def lines(self, x: int, y: int, end: int, lines: Sequence[Runs], *, more: str = "") -> int:
+        """Draw lines from row `y` up to row `end`, and return the next free row. If some lines
+        don't fit, the last row shows how many were omitted.
+        """
+        available = end - y
+        shown = list(lines[:available])
+        if len(lines) > available > 0:
+            left = len(lines) - available + 1
+            shown[-1] = [(f"… {left} more{more}", "muted")]
+        for line in shown:
+            column = x
+            for text, role in line:
+                if role == KEY_ROLE:
+                    column = self.frame.text(column, y, text, "badge", bg="accent", bold=True)
+                else:
+                    column = self.frame.text(column, y, text, role)
+            y += 1
+        return y
+
+    def head(self) -> None:
+        moment, width = self.moment, self.frame.width
+        clock = moment.clocks
+        wide = width >= WIDE[0]
+        parts: list[tuple[str, str]] = []
+        if wide and self.state.time:
+            parts.append((self.state.time, "muted"))
+        if clock.running:
+            total = f" of {elapsed(clock.total_s)}" if clock.total_s else ""
+            parts.append((elapsed(clock.elapsed_s) + total, "title"))
+            left = clock.total_s - clock.elapsed_s
+            if wide and clock.total_s:
+                label = f"{elapsed(left)} left" if left >= 0 else f"{elapsed(-left)} over"
+                parts.append((label, "" if left >= 0 else "bad"))
+        else:
+            parts.append(("the timer starts at slide 2", "muted"))
+        text, role = describe_pace(clock, long=wide)
+        if text:
+            parts.append((text, role))
+        x = width - 1 - sum(len(text) for text, _ in parts) - 3 * (len(parts) - 1)
+        number = f" {moment.position or moment.number}  "
+        after = self.frame.text(0, 0, number, "accent")
+        self.frame.text(
+            after, 0, clipped(moment.title or "(no title)", x - after - 2), "title", bold=True
+        )
+        for text, role in parts:
+            x = self.frame.text(x, 0, text, role) + 3
+
+    def notes(self, width: int) -> list[Runs]:
+        if not self.moment.notes:
+            return [[("no notes for this slide", "muted")]]
+        rows: list[Runs] = []
+        for paragraph in self.moment.notes:
+            if rows:
+                rows.append([])
+            rows += wrap_note(paragraph, width)
+        return rows[min(self.state.scroll, max(0, len(rows) - 1)) :]
+
+    def cues(self, width: int, rows: int) -> list[Runs]:
+        cues = self.moment.cues
+        current = next(
+            (n for n, line in enumerate(cues) if line.state in ("now", "late", "next")), 0
+        )
+        first = max(0, min(current - rows // 2, len(cues) - rows))
+        last = min(len(cues), first + rows)
+        shown = [self._cue_row(line, width) for line in cues[first:last]]
+        if first:
+            shown[0] = [(f"… {first + 1} before", "muted")]
+        if last < len(cues):
+            shown[-1] = [(f"… {len(cues) - last + 1} more", "muted")]
+        return shown
+
+    def _cue_row(self, line: ModelLine, width: int) -> Runs:
+        mark = (CUE_ASCII if self.ascii else CUE_MARKS)[line.state]
+        role = CUE_ROLES[line.state]
+        when = elapsed(int(line.at_s)) if line.at_s >= 0 else line.state
+        when = when if line.at_s >= 0 or line.state in ("next", "then") else ""
+        label = clipped(line.said, width // 2)
+        available = width - 9 - len(label) - (2 if label else 0)
+        text = clipped(line.text, available)
+        lead = "" if line.state in ("done", "next") else role
+        pad = " " * max(1, width - 9 - len(text) - len(label))
+        return [(f"{mark} ", role), (f"{when:<7}", "muted"), (text + pad, lead), (label, role)]
+
+    def claims(self, width: int, *, usual: bool = True) -> list[Runs]:
+        """Return rows of text that list the slide's claims and their measured values.
+
+        If `usual` is set, also show how long each claim took to become true in rehearsals.
+        """
+        rows: list[Runs] = []
+        for claim in self.moment.claims:
+            rows += self._claim_rows(claim, width, usual=usual)
+        return rows
+
+    def _claim_rows(self, claim: ClaimLine, width: int, *, usual: bool) -> list[Runs]:
+        mark = (ASCII_MARKS if self.ascii else MARKS)[claim.state]
+        role = ROLES[claim.state]
+        available = width - 2
+        if len(claim.text) + len(claim.found) + 2 <= available:
+            gap = " " * (available - len(claim.text) - len(claim.found))
+            rows: list[Runs] = [[(f"{mark} ", role), (claim.text + gap, ""), (claim.found, role)]]
+        else:
+            rows = [
+                [(f"{mark} ", role), (clipped(claim.text, available), "")],
+                [("  " + clipped(claim.found, available).rjust(available), role)],
+            ]
+        if usual and claim.usual_s:
+            durations = " ".join(f"{seconds:.2f}" for seconds in claim.usual_s)
+            rows.append(
+                [
+                    (
+                        clipped(f"  last {len(claim.usual_s)} rehearsals  {durations} s", width),
+                        "muted",
+                    )
+                ]
+            )
+        return rows
+
+    def words(self, width: int) -> list[Runs]:
+        """Return the rows for the slide's text, including text that isn't revealed yet."""
+        rows: list[Runs] = []
+        for slide_line in self.moment.words:
+            text = slide_line.text if slide_line.shown else f"{slide_line.text} (hidden)"
+            rows += [[(line, "" if slide_line.shown else "faint")] for line in wrap(text, width)]
+        if self.moment.caption:
+            rows += [[(text, "accent")] for text in wrap(f"“{self.moment.caption}”", width)]
+        live = f"live: {self.moment.live}" if self.moment.live else ""
+        if live or self.moment.states:
+            states = ", ".join(self.moment.states)
+            rows.append(
+                [(live, "muted"), (", " if live and states else "", "muted"), (states, "suspect")]
+            )
+        return rows
+
+    def following(self, width: int) -> list[Runs]:
+        next_slide = self.moment.following
+        if next_slide is None:
+            return [[("this is the last slide", "muted")]]
+        rows: list[Runs] = [[(clipped(next_slide.title or "(no title)", width), "title")]]
+        if next_slide.live or next_slide.begins:
+            live = f"live: {next_slide.live}" if next_slide.live else ""
+            begins = f"on entry: {next_slide.begins}" if next_slide.begins else ""
+            rows.append([(clipped("; ".join(filter(None, (live, begins))), width), "muted")])
+        for text in next_slide.words:
+            rows += [[(line, "muted")] for line in wrap(text, width)]
+        return rows
+
+    def space(self, y: int) -> None:
+        """Draw the status line. It normally explains what the space bar will do, but a prompt or a
+        notice takes priority.
+        """
+        moment, width = self.moment, self.frame.width
+        label, role = f"space: {moment.space}", "accent"
+        if self.state.typed is not None:
+            label, role = f"go to slide {self.state.typed}_   enter confirms, esc cancels", "title"
+        elif self.state.broken:
+            label, role = f"not connected: {self.state.broken}; retrying", "bad"
+        elif moment.preparing or moment.notice:
+            label, role = moment.preparing or moment.notice, "suspect"
+        self.frame.text(1, y, clipped(label, width - 2), role)
+
+    def strip(self, y: int) -> None:
+        """Draw the slide overview with the minutes for each slide, centered on the current slide."""
+        cards = [card for card in self.programme.cards if card.kind != "still"]
+        here = next((n for n, card in enumerate(cards) if card.number == self.moment.number), 0)
+        cells = [max(len(card_label(card)), len(format_minutes(card))) + 1 for card in cards]
+        first, last = visible_range(cells, here, self.frame.width - 24)
+        x = 10
+        self.frame.text(1, y, "slides", "muted")
+        self.frame.text(1, y + 1, "minutes", "muted")
+        if first:
+            x = self.frame.text(x, y, "… ", "muted")
+        for index in range(first, last):
+            card = cards[index]
+            spent = (
+                self.moment.spent_s[card.number - 1]
+                if card.number <= len(self.moment.spent_s)
+                else 0
+            )
+            is_current = index == here
+            text = f"{card_label(card):>{cells[index] - 1}}"
+            role = "title" if is_current else "alive" if spent else "accent" if card.live else ""
+            self.frame.text(x, y, text, role, bold=is_current)
+            if is_current:
+                self.frame.text(x - 1, y, "[" if self.ascii else "▐", "accent")
+                self.frame.text(x + len(text), y, "]" if self.ascii else "▌", "accent")
+            self.frame.text(x, y + 1, f"{format_minutes(card):>{cells[index] - 1}}", "muted")
+            x += cells[index]
+        if last < len(cards):
+            self.frame.text(x, y, "…", "muted")
+
+    def pace(self, y: int) -> None:
+        clock = self.moment.clocks
+        if not clock.total_s:
+            return
+        width = min(self.frame.width - 24, 60)
+        for row, (name, share, end) in enumerate(
+            (("plan", clock.due, elapsed(clock.total_s)), ("you", clock.here, ""))
+        ):
+            self.frame.text(1, y + row, name, "muted")
+            at = round(share * (width - 1))
+            line = "-" if self.ascii else "─"
+            dot = "o" if self.ascii else "●"
+            full = width if row == 0 else at
+            self.frame.text(10, y + row, line * full, "rule")
+            self.frame.text(10 + at, y + row, dot, "accent")
+            self.frame.text(12 + width, y + row, end, "muted")
+        text, role = describe_pace(clock, long=False)
+        self.frame.text(12 + width, y + 1, text, role)
+
+    def foot(self) -> None:
+        y, width = self.frame.height - 1, self.frame.width
+        views = "view" if self.moment.viewers == 1 else "views"
+        connected = " connected" if width >= WIDE[0] else ""
+        views = f"{self.moment.viewers} {views}{connected}"
+        label = "not connected" if self.state.broken else views
+        x = 1
+        for key, description in KEYS:
+            if x + len(key) + len(description) + 4 > width - len(label):
+                break
+            name = {"←": "left", "↑↓": "up/down"}.get(key, key) if self.ascii else key
+            x = self.frame.text(x, y, name, "key")
+            x = self.frame.text(x + 1, y, description, "muted") + 2
+        self.frame.right(width - 1, y, label, "bad" if self.state.broken else "muted")

@@ -1,0 +1,129 @@
+"""The planned duration of each slide, and how far the speaker is ahead or behind."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from talk.deck.model import Deck, Slide
+from talk.deck.titles import slide_title
+from talk.presenter.follower import PerformanceFollower
+from talk.presenter.model import (
+    Against,
+    CardKind,
+    Programme,
+    SlideCard,
+    TalkClocks,
+)
+from talk.rehearsal import TalkTimings, slide_names
+
+ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"
+
+
+def build_programme(deck: Deck, pace: TalkTimings) -> Programme:
+    plans = _planned_seconds(deck)
+    unique_names = slide_names(deck.slides)
+    cards: list[SlideCard] = []
+    stage = 0
+    answers: dict[int, int] = {}
+    for place, slide in enumerate(deck.slides):
+        stage = slide.stage or stage
+        label = str(slide.number)
+        if slide.question:
+            # Label the slide with its question number. Further slides for the same question get a
+            # letter.
+            more = answers[slide.question] = answers.get(slide.question, 0) + 1
+            label = str(slide.question) + (ALPHABET[more - 1] if 1 < more <= len(ALPHABET) else "")
+        live = bool(slide.lives)
+        usual = pace.median_seconds(unique_names[place])
+        cards.append(
+            SlideCard(
+                slide.number,
+                slide_title(slide),
+                _card_kind(slide),
+                live,
+                plans[place],
+                usual,
+                stage,
+                label,
+            )
+        )
+    total = deck.seconds or sum(plans)
+    return Programme(deck.title, tuple(cards), total, len(pace.timings))
+
+
+def _card_kind(slide: Slide) -> CardKind:
+    if slide.still:
+        return "still"
+    if slide.question:
+        return "question"
+    return "appendix" if slide.appendix else "walked"
+
+
+def _planned_seconds(deck: Deck) -> list[float]:
+    """Return the planned seconds for each slide. The title slide and slides outside the main
+    sequence get 0.
+    """
+    main_indexes = [p for p, slide in enumerate(deck.slides) if p and _card_kind(slide) == "walked"]
+    planned = sum(deck.slides[place].seconds for place in main_indexes)
+    unplanned = [place for place in main_indexes if not deck.slides[place].seconds]
+    share = max(0.0, deck.seconds - planned) / len(unplanned) if unplanned else 0.0
+    plans = [0.0] * len(deck.slides)
+    for place in main_indexes:
+        plans[place] = deck.slides[place].seconds or share
+    return plans
+
+
+def talk_clocks(
+    deck: Programme, place: int, follower: PerformanceFollower, now_s: float
+) -> TalkClocks:
+    """Compare the elapsed time with the plan or, if available, with earlier rehearsals."""
+    elapsed = follower.elapsed(now_s)
+    card = deck.cards[max(0, place)]
+    against: Against = "" if not follower.running or card.kind != "walked" else "plan"
+    if against and deck.rehearsals and card.usual_s is not None:
+        against = "rehearsal"
+    # Slides that were skipped by starting later don't put the speaker ahead of schedule.
+    first = max(1, min(follower.first, place))
+    skipped = sum(card.plan_s for card in deck.cards[:first])
+    total = max(0.0, deck.total_s - skipped)
+    before, here = 0.0, 0.0
+    for other in deck.cards[first : place + 1]:
+        if other.kind == "walked":
+            before += here
+            here = _expected_seconds(other, against)
+    if against == "plan" and not deck.total_s:
+        against = ""
+    behind = max(0.0, elapsed - before - here) - max(0.0, before - elapsed)
+    spent = follower.spent[max(0, place)]
+    length = max(total, sum(card.plan_s for card in deck.cards[first:]))
+    done = _completed_seconds(deck.cards, first, place, spent)
+    return TalkClocks(
+        elapsed_s=int(elapsed),
+        total_s=int(total),
+        slide_s=int(spent),
+        planned_s=int(card.plan_s),
+        behind_s=int(behind) if against else 0,
+        against=against,
+        due=min(1.0, elapsed / length) if length else 0.0,
+        here=min(1.0, done / length) if length else 0.0,
+        running=follower.running,
+    )
+
+
+def _expected_seconds(card: SlideCard, against: Against) -> float:
+    if against == "rehearsal" and card.usual_s is not None:
+        return card.usual_s
+    return card.plan_s
+
+
+def _completed_seconds(cards: Sequence[SlideCard], first: int, place: int, spent: float) -> float:
+    """Return how far the talk has progressed through its schedule, in seconds.
+
+    The result is the sum of two parts. The first is the planned time of the earlier slides,
+    starting at index `first`. The second is the time spent on the current slide, which counts only
+    up to that slide's planned time.
+    """
+    before = sum(card.plan_s for card in cards[first:place])
+    card = cards[max(0, place)]
+    return before + min(spent, card.plan_s)

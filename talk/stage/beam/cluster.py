@@ -1,0 +1,329 @@
+"""Three real BEAM nodes that run the talk's Elixir code (`demo/stage.exs`) for comparison.
+
+Each line of their output is converted to facts, so the talk's diagrams and measures work for them
+too. If Elixir isn't installed, or the talk is checked in virtual time, a recorded run is replayed
+instead and labeled as such.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable
+from pathlib import Path
+from time import monotonic, time_ns
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
+
+from cluster.facts import Fact
+from cluster.input_limits import MIB, read_file
+from talk.pictures.beam import NO_DATA_STATES, BeamResult
+from talk.stage.beam.processes import ENDED, PROJECT, BeamNodes, is_elixir_installed
+from talk.stage.beam.reader import BeamReader
+from tui.fold.fold import fold
+from tui.view.model import ClusterView
+
+TAPE_BYTES_MAX: Final = 16 * MIB
+RECORDED: Final = PROJECT / "recorded.txt"
+UP_WITHIN_S: Final = 60.0
+"""Timeout for compiling the Elixir code and starting the nodes, in seconds. This timeout and
+`DONE_WITHIN_S` are extended on a slow machine.
+"""
+DONE_WITHIN_S: Final = 60.0
+FOLLOWS_US: Final = 500_000
+"""Virtual time to advance after an action so that its effects arrive, in microseconds."""
+NOTICED_US: Final = 30_000_000
+"""Timeout for peers to detect a killed node, in microseconds. Detection normally takes
+milliseconds.
+"""
+_Answer = TypeVar("_Answer")
+
+
+class BeamError(Exception):
+    """A command on the BEAM nodes failed."""
+
+
+Timed = tuple[int, str]
+"""An output line with its time, as (microseconds since the command, line)."""
+
+
+class BeamTape:
+    """A recording of a session with the Erlang (BEAM) nodes. It stores the output of every command
+    that was run.
+    """
+
+    def __init__(self, text: str) -> None:
+        self.made = ""
+        """The date of the recording and the Elixir and Erlang versions."""
+        self._outputs: dict[str, list[list[Timed]]] = {}
+        part = self._outputs.setdefault("", [[]])[0]
+        for line in text.splitlines():
+            if line.startswith("#"):
+                self.made = self.made or line.strip("# ")
+            elif line.startswith("> "):
+                part = []
+                self._outputs.setdefault(line[2:], []).append(part)
+            elif line:
+                at, _, output = line.partition(" ")
+                part.append((int(at), output))
+
+    def output_of(self, command: str, time: int) -> list[Timed]:
+        """Return the recorded output of a command.
+
+        A command can occur several times in the recording, and `time` selects the occurrence,
+        counted from 0. If there are too few occurrences, the last one is used. Raise `BeamError` if
+        the command wasn't recorded.
+        """
+        times = self._outputs.get(command)
+        if not times:
+            raise BeamError(
+                f"the recorded run does not include “{command}”; install Elixir (mix) to run this command"
+            )
+        return times[min(time, len(times) - 1)]
+
+
+class BeamCluster:
+    """A cluster of three Erlang (BEAM) nodes that either run for real or are replayed from a
+    recording.
+
+    Real nodes run if `live` is set and Elixir is installed. If `paced` is set, the cluster uses
+    wall-clock time. Otherwise, its clock advances only in `pass_time`.
+    """
+
+    def __init__(self, *, live: bool = True, paced: bool = True, tape: Path = RECORDED) -> None:
+        self.live = live and is_elixir_installed()
+        self.view = ClusterView()
+        self.error_message = ""
+        """The reason why the nodes are unavailable or the recording is used instead."""
+        self._paced = paced
+        self._tape = tape
+        self._recording: BeamTape | None = None
+        self._invocation_counts: dict[str, int] = {}
+        self._now = 0
+        self._reader = BeamReader()
+        self._nodes: BeamNodes | None = None
+        self._inbox: deque[Timed] = deque()
+        """Unprocessed output lines with their timestamps. Lines from a recording can be in the
+        future.
+        """
+        self._facts: list[Fact] = []
+        self._exited = False
+        """Whether the controller process has exited."""
+        self._up: asyncio.Event = asyncio.Event()
+        self._response: asyncio.Future[str] | None = None
+        self._command_lock = asyncio.Lock()
+        self._starting: asyncio.Task[None] | None = None
+        self._modified = False
+        self._awaited = False
+        """Whether a caller is waiting for the nodes to start."""
+        self.stretch = 1.0
+        """The measured slowdown factor of this machine, at least 1."""
+
+    @property
+    def now(self) -> int:
+        return time_ns() // 1_000 if self._paced else self._now
+
+    def pass_time(self, us: int) -> None:
+        """Advance the virtual clock. This has no effect when wall-clock time is used."""
+        self._now += us
+
+    @property
+    def result(self) -> BeamResult:
+        recorded = self._recording.made if self._recording is not None else ""
+        return replace(self._reader.result, recorded=recorded, trouble=self.error_message)
+
+    @property
+    def last(self) -> str:
+        return self._reader.last
+
+    def begin(self) -> None:
+        """Start the nodes in the background, unless they have already been started."""
+        if self._starting is None:
+            self._awaited = False
+            self._starting = asyncio.create_task(self._start())
+
+    async def _start(self) -> None:
+        self._reader, self.view, self._modified = BeamReader(), ClusterView(), False
+        self._invocation_counts.clear()
+        self._inbox.clear()
+        self._up.clear()
+        self._exited = False
+        if self.live:
+            self._nodes = BeamNodes(self._on_output)
+            try:
+                await self._nodes.start()
+                await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), ahead=True)
+                error_text = "mix exited" if self._exited else ""
+            except OSError as error:  # This includes TimeoutError.
+                error_text = str(error) or f"timed out after {UP_WITHIN_S * self.stretch:.0f} s"
+            if error_text:
+                await self._fall_back(f"the BEAM nodes did not start: {error_text}")
+        else:
+            self._begin_tape()
+
+    async def _await_with_timeout(
+        self, seconds: float, awaitable: Awaitable[_Answer], *, ahead: bool = False
+    ) -> _Answer:
+        """Wait for a result, and raise `TimeoutError` after `seconds`. The timeout is longer on a
+        slow machine.
+
+        Set `ahead` for work that starts before it is needed. Time then counts toward the timeout
+        only while a slide is waiting for the nodes.
+        """
+        waiting, spent = asyncio.ensure_future(awaitable), 0.0
+        try:
+            while spent < seconds * self.stretch:
+                before = monotonic()
+                await asyncio.wait([waiting], timeout=1)
+                if waiting.done():
+                    return waiting.result()
+                if self._awaited or not ahead:
+                    spent += monotonic() - before
+            raise TimeoutError
+        finally:
+            waiting.cancel()
+
+    async def _fall_back(self, reason: str) -> None:
+        """Stop the real nodes and continue with the recorded run."""
+        self.live, self.error_message = False, reason
+        if self._nodes is not None:
+            await self._nodes.end()
+        self._nodes = None
+        self._begin_tape()
+
+    def _begin_tape(self) -> None:
+        try:
+            self._replay("")
+        except BeamError as error:
+            self.error_message = str(error)
+            self._reader.result = BeamResult("absent")
+
+    def _replay(self, command: str) -> list[Timed]:
+        """Queue the recorded output of a command, and return it. Raise `BeamError` if it's
+        unavailable.
+        """
+        if self._recording is None:
+            try:
+                self._recording = BeamTape(read_file(self._tape, TAPE_BYTES_MAX).decode())
+            except (OSError, ValueError) as error:
+                raise BeamError(f"{self._tape.name}: {error}") from None
+        time = self._invocation_counts.get(command, 0)
+        self._invocation_counts[command] = time + 1
+        lines = self._recording.output_of(command, time)
+        now = self.now
+        ahead = sorted((*self._inbox, *((now + at, line) for at, line in lines)), key=_timestamp)
+        self._inbox = deque(ahead)
+        return lines
+
+    def _on_output(self, line: str) -> None:
+        """Queue a line of output from the real nodes."""
+        self._inbox.append((self.now, line))
+        self._exited |= line == ENDED
+        if line.startswith("up ") or self._exited:
+            self._up.set()
+        self._resolve_response(line)
+
+    def _resolve_response(self, line: str) -> None:
+        done = line.startswith(("did ", "cannot ")) or line == ENDED
+        if done and self._response is not None and not self._response.done():
+            self._response.set_result(line)
+
+    def take(self) -> list[Fact]:
+        """Return the facts since the last call. They have already been applied to `view`."""
+        self._read()
+        facts, self._facts = self._facts, []
+        return facts
+
+    def _read(self) -> None:
+        now = self.now
+        facts: list[Fact] = []
+        while self._inbox and self._inbox[0][0] <= now:
+            at, line = self._inbox.popleft()
+            facts += self._reader.on_line(line, at)
+        if self._reader.result.state not in NO_DATA_STATES:
+            facts += self._reader.poll(now)
+        self._add(facts)
+
+    def _add(self, facts: list[Fact]) -> None:
+        if facts:
+            self.view = fold(self.view, facts)
+            self._facts += facts
+
+    async def perform(self, words: tuple[str, ...]) -> str:
+        """Wait for the nodes to start, and then run a command. Raise `BeamError` on failure."""
+        self.begin()
+        assert self._starting is not None
+        self._awaited = True
+        await asyncio.shield(self._starting)
+        async with self._command_lock:
+            self._modified = True
+            command = " ".join(words)
+            self._reader.last = ""
+            self._read()  # Process earlier output before the command takes effect.
+            self._add(self._reader.on_command(words, self.now))
+            if self._nodes is None:
+                await self._wait_for_replay(self._replay(command))
+                return f"{command}, as recorded"
+            response = ENDED if self._exited else await self._send_command(self._nodes, words)
+            if response == ENDED:
+                raise BeamError("the BEAM nodes have exited; press N to restart them")
+            if not response.startswith("did "):
+                raise BeamError(f"the BEAM nodes {response}")
+            return command
+
+    async def _send_command(self, nodes: BeamNodes, words: tuple[str, ...]) -> str:
+        """Send a command and return the controller's response. Raise `BeamError` on timeout."""
+        self._response = asyncio.get_running_loop().create_future()
+        nodes.send_command(words)
+        try:
+            return await self._await_with_timeout(DONE_WITHIN_S, self._response)
+        except TimeoutError:
+            raise BeamError(f"the BEAM command “{' '.join(words)}” timed out") from None
+
+    async def _wait_for_replay(self, lines: list[Timed]) -> None:
+        """Wait as long as a command took when it was recorded.
+
+        With a virtual clock, advance the clock by that duration instead of sleeping.
+        """
+        done = next((at for at, line in lines if line.startswith(("did ", "cannot "))), 0)
+        if self._paced:
+            await asyncio.sleep(done / 1e6)
+        else:
+            self._now += done + FOLLOWS_US
+
+    async def wait_for_detection(self) -> None:
+        """Wait until all other nodes have detected that the killed node is down.
+
+        With a virtual clock, return immediately.
+        """
+        end = self.now + NOTICED_US
+        while self._paced and self.now < end:
+            self._read()
+            if self.result.kill is not None and self.result.kill.known:
+                return
+            await asyncio.sleep(0.01)
+
+    async def ready(self) -> None:
+        """Reset the nodes to their initial state: unconnected, with twelve rooms on one node. Raise
+        `BeamError` on failure.
+        """
+        if self._exited or (self._modified and (self._reader.has_faults or self._nodes is None)):
+            await self.stop()
+        elif self._modified:
+            await self.perform(("begin",))
+        self.begin()
+        self._modified = False
+
+    async def stop(self) -> None:
+        starting, self._starting = self._starting, None
+        if starting is not None:
+            starting.cancel()
+            await asyncio.gather(starting, return_exceptions=True)
+        nodes, self._nodes = self._nodes, None
+        if nodes is not None:
+            await nodes.end()
+
+
+def _timestamp(timed: Timed) -> int:
+    return timed[0]

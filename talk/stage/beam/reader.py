@@ -1,0 +1,192 @@
+"""Converts the output of BEAM nodes to facts, so that the talk's diagrams and measures work for them."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec.structs import replace
+
+from cluster.facts import Fact, Payload, ProcessObserved, RoomCounted, RoomExited, RoomStarted
+from cluster.membership.members import UNKNOWN_ADDRESS, NodeId
+from cluster.rooms.behaviour import Token
+from cluster.snapshot import EngineInfo
+from talk.pictures.beam import BeamResult, DownNotice
+from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
+from tui.engines.poll import LoggedFact, Poll, PolledNode
+from tui.sources.poll_facts import PollDiffer
+from tui.view.model import LAB
+
+POLL_INTERVAL_US: Final = 250_000
+"""Interval between membership polls when nothing changes, in microseconds."""
+RESTART_TIMEOUT_US: Final = 300_000
+"""Microseconds after which a crashed room that hasn't restarted counts as failed. A restart takes
+about a millisecond.
+"""
+ProcessState = Literal["gone", "paused", "running"]
+SILENCING: Final[dict[str, ProcessState]] = {"kill": "gone", "pause": "paused"}
+
+
+class BeamReader:
+    """Converts the output of the Erlang (BEAM) nodes into cluster events (facts).
+
+    The commands that are sent to the nodes also produce events. This class does no I/O.
+    """
+
+    def __init__(self) -> None:
+        self.result = BeamResult("starting")
+        self.last = ""
+        """Description of the last command's result."""
+        self._differ = PollDiffer(1)
+        self._mesh = ErlangMesh()
+        self._links: dict[NodeId, ConnectedNodes] = {}
+        self._rooms_by_node: dict[NodeId, frozenset[str]] = {}
+        self._crashed_at: dict[tuple[NodeId, str], int] = {}
+        """The time at which each crashed room stopped, keyed by (node, room)."""
+        self._faults: dict[NodeId, str] = {}
+        self._fault_times: dict[NodeId, int] = {}
+        self._count_summaries: dict[str, str] = {}
+        """For each counted room, a description of how many answers it kept."""
+        self._polled_at = 0
+        self._token = 0
+
+    @property
+    def has_faults(self) -> bool:
+        """Whether any node has been killed or is paused."""
+        return bool(self._faults)
+
+    def on_command(self, words: tuple[str, ...], at: int) -> list[Fact]:
+        """Record that a command is sent at time `at`, and return the resulting facts."""
+        if words[0] == "begin":
+            self._count_summaries.clear()
+        if words[0] == "resume":
+            self._faults.pop(NodeId(words[1]), None)
+        if words[0] not in (*SILENCING, "resume"):
+            return []
+        name = NodeId(words[1])
+        state: ProcessState = SILENCING.get(words[0], "running")
+        if words[0] in SILENCING:
+            self._faults[name], self._fault_times[name] = words[0], at
+        return [self._fact(LAB, at, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))]
+
+    def on_line(self, line: str, at: int) -> list[Fact]:
+        """Parse one line of the nodes' output, and return the resulting facts."""
+        keyword, *rest = line.split()
+        match keyword, rest:
+            case "up", [release, _elixir, tick]:
+                self.result = replace(self.result, state="ready", release=release, tick_s=int(tick))
+            case "sees", [name, *others]:
+                self._links[NodeId(name)] = ConnectedNodes(frozenset(map(NodeId, others)))
+                return self._poll_membership(at)
+            case "runs", [name, *rooms]:
+                return self._on_rooms_listed(NodeId(name), frozenset(rooms), at)
+            case "back", [room, us]:
+                return self._on_room_restarted(room, int(us), at)
+            case "counted", [room, given, left]:
+                self._count_summaries[room] = f"{room} kept {left} of {given}"
+                self.last = f"in Elixir: {', '.join(self._count_summaries.values())}"
+                return [self._fact(LAB, at, RoomCounted(room, "", int(given), int(left)))]
+            case _:
+                pass
+        return []
+
+    def poll(self, at: int) -> list[Fact]:
+        """Return the events that are due at time `at` even though the nodes printed nothing.
+
+        These are periodic membership reports, and reports of crashed rooms that didn't restart in
+        time.
+        """
+        facts = self._poll_membership(at) if at - self._polled_at >= POLL_INTERVAL_US else []
+        for (name, room), since in list(self._crashed_at.items()):
+            if at - since >= RESTART_TIMEOUT_US:
+                del self._crashed_at[name, room]
+                facts.append(self._exited(name, room, "failed", at))
+        return facts
+
+    # --- membership ------------------------------------------------------------------------------
+
+    def _poll_membership(self, at: int) -> list[Fact]:
+        self._polled_at = at
+        running = {name: seen for name, seen in self._links.items() if name not in self._faults}
+        opinions = self._mesh.opinions(running, at / 1e6)
+        rows = {
+            name: PolledNode(name, opinions[name], engine=f"Erlang/OTP {self.result.release}")
+            for name in running
+        }
+        silent = {name: f"fault injected: {fault}" for name, fault in self._faults.items()}
+        for name, fault in self._faults.items():
+            self._update_down_notice(name, fault, running, at)
+        engine_info = EngineInfo("Erlang", POLL_INTERVAL_US, (), suspects=False)
+        return self._differ.diff(Poll(at, POLL_INTERVAL_US, rows, silent, engine_info))
+
+    def _update_down_notice(
+        self, name: NodeId, fault: str, running: dict[NodeId, ConnectedNodes], at: int
+    ) -> None:
+        """Update the measured time that the other nodes take to detect a killed or paused node."""
+        before = self.result.kill if fault == "kill" else self.result.stop
+        if before is not None and before.known and before.gone == name:
+            return
+        known = not any(name in seen.nodes for seen in running.values())
+        after_s = (at - self._fault_times[name]) / 1e6
+        notice = DownNotice(name, tuple(sorted(running)), after_s, known)
+        if fault == "kill":
+            self.result = replace(self.result, state="killed", kill=notice)
+        else:
+            state = "done" if known else "stopped"
+            self.result = replace(self.result, state=state, stop=notice)
+
+    # --- rooms -----------------------------------------------------------------------------------
+
+    def _on_rooms_listed(self, name: NodeId, rooms: frozenset[str], at: int) -> list[Fact]:
+        before = self._rooms_by_node.get(name, frozenset())
+        self._rooms_by_node[name] = rooms
+        elsewhere = {
+            room
+            for other, node_rooms in self._rooms_by_node.items()
+            if other != name
+            for room in node_rooms
+        }
+        facts: list[Fact] = []
+        for room in sorted(before - rooms):
+            if room in elsewhere:
+                facts.append(self._exited(name, room, "lost", at))
+            else:
+                self._crashed_at[name, room] = at
+                facts.append(self._exited(name, room, "crashed", at))
+        for room in sorted(rooms - before):
+            crashed = self._crashed_at.pop((name, room), None) is not None
+            facts.append(
+                self._room_started_fact(name, room, "crashed" if crashed else "opened", 0, at)
+            )
+        return facts
+
+    def _on_room_restarted(self, room: str, us: int, at: int) -> list[Fact]:
+        name = next(
+            (n for n, node_rooms in self._rooms_by_node.items() if room in node_rooms), None
+        )
+        name = next((n for n, missing in self._crashed_at if missing == room), name)
+        self.last = f"{room} crashed in Elixir too, and was back after {us / 1000:.1f} ms"
+        if name is None:
+            return []
+        gone = self._crashed_at.pop((name, room), None) is not None
+        self._rooms_by_node[name] |= {room}
+        return [
+            *([] if gone else [self._exited(name, room, "crashed", at)]),
+            self._room_started_fact(name, room, "crashed", us, at),
+        ]
+
+    def _room_started_fact(
+        self, name: NodeId, room: str, reason: Literal["crashed", "opened"], us: int, at: int
+    ) -> Fact:
+        self._token += 1
+        token = Token(self._token, name, 1)
+        return self._fact(name, at, RoomStarted(room, "quiz", token, reason, 0, us))
+
+    def _exited(
+        self, name: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at: int
+    ) -> Fact:
+        return self._fact(name, at, RoomExited(room, Token(self._token, name, 1), reason))
+
+    def _fact(self, node: NodeId, at: int, payload: Payload) -> Fact:
+        fact = self._differ.logged(LoggedFact(at, node, payload, "polled"))
+        assert fact is not None, "the differ can discard only suspicion facts"
+        return replace(fact, node=node)  # Restore the launcher's name, which the differ sanitized.

@@ -1,0 +1,63 @@
+"""Records the run of real BEAM nodes that the talk replays when it can't start them."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import date
+from time import time_ns
+from typing import Final
+
+from talk.stage.beam.processes import BeamNodes
+
+RECORDED_COMMANDS: Final = (  # verbatim
+    (1.5, "crash room-7"),
+    (1.5, "crash room-11"),
+    (6.0, "crash room-12"),
+    (1.0, "crash room-3"),
+    (1.0, "crash room-3"),
+    (1.0, "crash room-3"),
+    (2.0, "crash room-3"),
+    (1.0, "begin"),
+    (1.0, "partition n1"),
+    (3.0, "heal"),
+    (1.0, "rooms PoliteRoom"),
+    (1.0, "partition n1"),
+    (3.0, "heal"),
+    (1.0, "begin"),
+    (10.0, "defaults"),
+    (4.0, "break n2"),
+    (10.0, "begin"),
+    (1.0, "link"),
+    (1.5, "kill n3"),
+    (90.0, "pause n2"),
+)
+"""The commands to record, as (seconds to record, command)."""
+
+
+async def record() -> None:
+    """Run the commands on real nodes, and print their output in the `BeamTape` format."""
+    began = time_ns()
+
+    def hear(line: str) -> None:
+        nonlocal began
+        if line.startswith("up "):
+            _, release, elixir, _ = line.split()
+            began = time_ns()
+            print(f"# {date.today():%d %b %Y}, Elixir {elixir} on Erlang/OTP {release}")  # noqa: T201, DTZ011
+            up.set()
+        if up.is_set():
+            print((time_ns() - began) // 1_000, line, flush=True)  # noqa: T201
+
+    up = asyncio.Event()
+    nodes = BeamNodes(hear)
+    try:
+        await nodes.start()
+        await up.wait()
+        await asyncio.sleep(1)
+        for seconds, command in RECORDED_COMMANDS:
+            print(f"> {command}", flush=True)  # noqa: T201
+            began = time_ns()
+            nodes.send_command(command.split())
+            await asyncio.sleep(seconds)
+    finally:
+        await nodes.end()

@@ -1,0 +1,138 @@
+"""Starts the BEAM nodes ahead of the slides that need them, and runs the actions of those slides."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Final
+
+from talk.deck.model import Deck, Slide, is_in_main_sequence, pictures_of, slide_actions
+from talk.deck.vocabulary import BEAM
+from talk.pictures.beam import STARTING, STARTING_TEXT
+from talk.stage.beam.cluster import BeamCluster, BeamError
+
+AHEAD: Final = 2
+"""Number of slides in advance to start the BEAM nodes. Compiling can take a minute on a busy
+machine.
+"""
+SEEN_US: Final = 10_000_000
+"""Virtual time to advance before the paused node is first displayed, in microseconds."""
+ENDS_US: Final = 90_000_000
+"""Virtual time to advance before the paused node is last displayed, in microseconds. By then, its
+peers have dropped it.
+"""
+
+
+class BeamStage:
+    """Manages the Erlang (BEAM) nodes during a talk.
+
+    The nodes start a few slides before they are needed, and are reset for each slide that acts on
+    them.
+
+    The default `beam` diagram shows failure detection times, so one node is killed and another is
+    paused for it. The timer for the paused node keeps running until the last slide that has this
+    diagram.
+    """
+
+    def __init__(self, deck: Deck, *, live: bool, paced: bool) -> None:
+        self.cluster = BeamCluster(live=live, paced=paced)
+        self.is_restarting = False
+        """Whether the next slide is being restarted, so that its comparison must run again."""
+        self._compared = False
+        self._task: asyncio.Task[None] | None = None
+        self.use_deck(deck, -1)
+
+    def use_deck(self, deck: Deck, current: int) -> None:
+        """Find the slides that use the BEAM nodes. `current` is the index of the current slide."""
+        self._acting = [
+            any(act.verb == BEAM for act in slide_actions(slide)) for slide in deck.slides
+        ]
+        self._comparing = [_shows_comparison(slide) for slide in deck.slides]
+        shows = zip(self._acting, self._comparing, deck.slides, strict=True)
+        self._used = [
+            a or w or any(s.kind == BEAM for s in pictures_of(slide)) for a, w, slide in shows
+        ]
+        main_indexes = (
+            place for place, slide in enumerate(deck.slides) if is_in_main_sequence(slide)
+        )
+        self._last = max((place for place in main_indexes if self._comparing[place]), default=-1)
+        self._place = current
+
+    def enter(self, place: int) -> None:
+        """Prepare the BEAM nodes for the slide at index `place`."""
+        is_restart, self.is_restarting, self._place = self.is_restarting, False, place
+        if self._comparing[place] and not self._acting[place]:
+            if not self._compared or is_restart:
+                self._compared = True
+                self._enqueue(self._compare)
+            if place == self._last:
+                self._enqueue(self._end)
+        elif self._acting[place]:
+            self._compared = False
+            self._enqueue(self.cluster.ready)
+        elif any(self._used[place : place + 1 + AHEAD]):
+            self.cluster.begin()
+
+    @property
+    def footer_note(self) -> str:
+        """A short status of the BEAM nodes for the slide's footer. It is empty if there is nothing
+        to report or the slide already shows the `beam` diagram.
+        """
+        if not self._place >= 0 or self._comparing[self._place]:
+            return ""
+        result = self.cluster.result
+        text = ""
+        if self._acting[self._place]:
+            text = STARTING_TEXT if result.state in STARTING else self.cluster.last
+        elif self._compared and self._place < self._last and result.stop is not None:
+            still = "still connected" if not result.stop.known else "now disconnected"
+            text = f"real Erlang node frozen: {result.stop.after_s:.0f} s, {still}"
+        return f"{text} (recorded)" if text and result.recorded else text
+
+    async def perform(self, words: tuple[str, ...]) -> None:
+        """Run a command after the nodes are prepared for the slide. Raise `BeamError` on failure."""
+        await self.settled()
+        await self.cluster.perform(words)
+
+    async def settled(self) -> None:
+        """Wait until the nodes are prepared for the current slide."""
+        if self._task is not None:
+            await asyncio.wait([self._task])
+
+    async def _compare(self) -> None:
+        await self.cluster.ready()
+        await self.cluster.perform(("link",))
+        await self.cluster.perform(("kill", "n3"))
+        await self.cluster.wait_for_detection()
+        await self.cluster.perform(("pause", "n2"))
+        self.cluster.pass_time(SEEN_US)
+
+    async def _end(self) -> None:
+        """Advance the virtual clock until the other nodes consider the paused node disconnected."""
+        self.cluster.pass_time(ENDS_US)
+
+    def _enqueue(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
+        self._task = asyncio.create_task(self._run_after(self._task, work))
+
+    async def _run_after(
+        self, before: asyncio.Task[None] | None, work: Callable[[], Coroutine[None, None, None]]
+    ) -> None:
+        """Run `work` after the task `before` has finished. Store any error for the diagram to
+        display.
+        """
+        if before is not None:
+            await asyncio.gather(before, return_exceptions=True)
+        try:
+            await work()
+        except (BeamError, OSError) as error:
+            self.cluster.error_message = str(error)
+
+    async def stop(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+        await self.cluster.stop()
+
+
+def _shows_comparison(slide: Slide) -> bool:
+    return any(live.kind == BEAM and not live.subject for live in pictures_of(slide))
