@@ -1,6 +1,7 @@
 "use strict";
 const LETTERS = 20;  // The screen counts as blank until this many letters have arrived.
-const ORDERS = /\x1b(\[[0-9;?<=>]*[a-zA-Z]|[^[])/g;
+// eslint-disable-next-line no-control-regex -- Escape sequences start with a control character.
+const ESCAPE_SEQUENCES = /\x1b(\[[0-9;?<=>]*[a-zA-Z]|[^[])/g;
 let line = null;
 
 // Capture the WebSocket, because Textual's script doesn't expose it.
@@ -12,7 +13,7 @@ window.WebSocket = class extends WebSocket {
     let letters = 0;
     const look = (event) => {
       if (typeof event.data === "string") return;
-      letters += utf8.decode(event.data, {stream: true}).replace(ORDERS, "").match(/\p{L}/gu)?.length ?? 0;
+      letters += utf8.decode(event.data, {stream: true}).replace(ESCAPE_SEQUENCES, "").match(/\p{L}/gu)?.length ?? 0;
       if (letters < LETTERS) return;
       document.body.classList.add("drawn");
       this.removeEventListener("message", look);
@@ -24,7 +25,7 @@ window.WebSocket = class extends WebSocket {
 // Focus the terminal as soon as it has loaded, and whenever the page regains focus.
 const letters = () => document.querySelector(".xterm-helper-textarea");
 const listens = () => document.body.classList.contains("-loaded");
-const focus = () => listens() && letters()?.focus();
+const focusTerminal = () => listens() && letters()?.focus();
 const fingers = matchMedia("(pointer: coarse)");
 // The terminal measures its font only after a resize, so it can outgrow the window once the web font has loaded.
 const refit = new ResizeObserver(() => requestAnimationFrame(() => dispatchEvent(new Event("resize"))));
@@ -33,7 +34,7 @@ addEventListener("DOMContentLoaded", () => {
   new MutationObserver(() => {
     // Suppress a phone's keyboard, which would cover half of the dashboard on every touch.
     letters()?.setAttribute("inputmode", fingers.matches ? "none" : "text");
-    focus();
+    focusTerminal();
     const cells = document.querySelector(".xterm-screen");
     if (cells) refit.observe(cells);
   }).observe(document.body, {attributeFilter: ["class"]});
@@ -52,4 +53,4 @@ addEventListener("DOMContentLoaded", () => {
     });
   }
 });
-addEventListener("focus", focus);
+addEventListener("focus", focusTerminal);
