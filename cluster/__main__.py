@@ -2,8 +2,7 @@
 
 This module connects the core to storage, sockets and the HTTP API, prints one line of JSON when the
 node is ready, and shuts it down gracefully. An invalid option is reported as one line on standard
-error. Most imports are deferred, so that usage errors appear immediately and other commands can
-import the options cheaply.
+error. Most imports are deferred, so that usage errors appear immediately.
 """
 
 from __future__ import annotations
@@ -107,7 +106,7 @@ def _open_log_file(path: str) -> LineFile | None:
 class _Security(Struct, frozen=True):
     """The node's keyring, access tokens and TLS certificate. Each is None if it isn't configured."""
 
-    ring: Keyring | None
+    keyring: Keyring | None
     tokens: Tokens | None
     certificate: Certificate | None
 
@@ -126,12 +125,12 @@ class _Security(Struct, frozen=True):
 def _load_security(options: NodeOptions) -> _Security:
     from cluster.text_files import SecretError
 
-    ring = tokens = certificate = None
+    keyring = tokens = certificate = None
     try:
         if options.secret_file:
             from cluster.encryption import Keyring
 
-            ring = Keyring(Path(options.secret_file))
+            keyring = Keyring(Path(options.secret_file))
         if options.token_file:
             from cluster.api.access import Tokens
 
@@ -142,7 +141,7 @@ def _load_security(options: NodeOptions) -> _Security:
             certificate = Certificate(Path(options.tls_cert), Path(options.tls_key))
     except SecretError as error:
         raise WrongCallError(str(error), kind=error.kind) from None
-    return _Security(ring, tokens, certificate)
+    return _Security(keyring, tokens, certificate)
 
 
 def _open_store(options: NodeOptions, config: Config) -> Store:
@@ -214,7 +213,7 @@ async def _run(
         resolved = await resolve_own_addresses(names, LOG.warning)
         gossip, http_address = resolved.gossip, resolved.window
         faults = random_stream(options.seed, name, "faults")
-        driver = Driver(name, config, store, faults, security.ring)
+        driver = Driver(name, config, store, faults, security.keyring)
         rng = random_stream(options.seed, name, "node")
         node = Node(name, store.epoch, gossip, http_address, config, store, rng)
         shutdown = ShutdownRequests(driver.halt_on_error)
@@ -238,7 +237,7 @@ async def _run(
     )
     ready = Ready(name, os.getpid(), gossip, http_address, options.data)
     warn_if_unauthenticated(options)
-    shutdown.finish_startup(guarded=options.stdin_guard)
+    shutdown.finish_startup(exit_on_eof=options.stdin_guard)
     _print_ready(ready)
     if not names.numeric:
         tasks += [asyncio.create_task(follow_names(names, resolved, driver.names_changed))]

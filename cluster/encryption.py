@@ -77,9 +77,9 @@ class Keyring:
 
     def __init__(self, path: Path) -> None:
         self._file = SecretFile(path)
-        self.speaks_clear = self.takes_clear = False
-        """Whether the node sends unencrypted traffic (`speaks_clear`), and whether it accepts
-        unencrypted traffic (`takes_clear`).
+        self.sends_clear = self.accepts_clear = False
+        """Whether the node sends unencrypted traffic (`sends_clear`), and whether it accepts
+        unencrypted traffic (`accepts_clear`).
 
         The first is true if `clear` is the first entry of the file, and the second if `clear` is
         any entry.
@@ -118,7 +118,7 @@ class Keyring:
         return before != self._fingerprint()
 
     def _fingerprint(self) -> tuple[object, ...]:
-        return (self.speaks_clear, self.takes_clear, *(secret.id for secret in self.secrets))
+        return (self.sends_clear, self.accepts_clear, *(secret.id for secret in self.secrets))
 
     def _read(self) -> tuple[Secret, ...]:
         lines, path = self._file.lines(), self._file.path
@@ -140,7 +140,7 @@ class Keyring:
                 f"{path} contains more than {SECRETS_MAX} secrets. Remove the oldest.",
                 kind="too-many-secrets",
             )
-        self.speaks_clear, self.takes_clear = lines[0] == CLEAR, CLEAR in lines
+        self.sends_clear, self.accepts_clear = lines[0] == CLEAR, CLEAR in lines
         return tuple(Secret(secret) for secret in dict.fromkeys(secrets))
 
     def datagrams(
@@ -237,10 +237,10 @@ class DatagramSeal:
     """Encryption and decryption of the datagrams of the node `name`."""
 
     def __init__(
-        self, ring: Keyring, send: Callable[[bytes, SocketAddress], None], name: str = ""
+        self, keyring: Keyring, send: Callable[[bytes, SocketAddress], None], name: str = ""
     ) -> None:
         self._name = name
-        self._keyring = ring
+        self._keyring = keyring
         self._send = send
         self._boot = os.urandom(BOOT_BYTES)
         self._counter = FIRST_COUNTER
@@ -263,24 +263,24 @@ class DatagramSeal:
             for peer in self._peers.values():
                 peer.secret = None
 
-    def seal(self, data: bytes, place: SocketAddress, recipient: str = "") -> bytes:
-        """Encrypt a datagram for the node `recipient`, or for any node at `place` if it is empty."""
-        if self._keyring.speaks_clear:
+    def seal(self, data: bytes, address: SocketAddress, recipient: str = "") -> bytes:
+        """Encrypt a datagram for the node `recipient`, or for any node at `address` if it is empty."""
+        if self._keyring.sends_clear:
             return data
-        peer = self._get_peer(place)
+        peer = self._get_peer(address)
         secret = peer.secret or self._keyring.first
         peer.last = data, recipient, peer.boot, secret
         receiver = _receiver_id(peer.boot, recipient) if peer.checks_name else peer.boot
         return self._encrypt(secret, receiver, data)
 
-    def open(self, data: bytes, place: SocketAddress) -> bytes | None:
+    def open(self, data: bytes, address: SocketAddress) -> bytes | None:
         """Decrypt a datagram, or return None if it only announces a boot ID or is meant for another
         boot or node.
 
         Raise `SealError` if the datagram is unencrypted, uses an unknown secret, is corrupt, is a
         replay or comes from this node.
         """
-        if data[:1] != DATAGRAM_MARK and self._keyring.takes_clear:
+        if data[:1] != DATAGRAM_MARK and self._keyring.accepts_clear:
             return data
         if data[:1] != DATAGRAM_MARK or len(data) < DATAGRAM_OVERHEAD:
             raise SealError(
@@ -290,7 +290,7 @@ class DatagramSeal:
         session = self._sessions.get((secret_id, sender))
         secret = self._keyring.find(secret_id)
         if secret is None:
-            self._send_boot_id(data, place, self._keyring.first, sender)
+            self._send_boot_id(data, address, self._keyring.first, sender)
             raise SealError("uses a different cluster secret from this node", "other-secret")
         cipher = session.cipher if session is not None else secret.cipher(b"datagram", sender)
         header, sealed = data[: _HEADER.size], data[_HEADER.size :]
@@ -303,31 +303,31 @@ class DatagramSeal:
         if sender == self._boot:
             raise SealError("returned a packet that this node sent", "reflected")
         if receiver != _receiver_id(self._boot, self._name) and receiver != self._boot:
-            self._send_boot_id(data, place, secret, sender)
+            self._send_boot_id(data, address, secret, sender)
             return None
         if session is None:
             session = self._start_session(secret_id, sender, cipher)
         if not session.is_new(counter):
             raise SealError("sent a replayed packet", "replayed")
-        peer = self._get_peer(place)
+        peer = self._get_peer(address)
         peer.boot, peer.checks_name = sender, counter > FIRST_COUNTER
         if not plaintext:
             # The peer rejected a datagram. The header gives the boot ID and the secret to use.
             peer.secret = secret
-            self._retransmit(peer, place)
+            self._retransmit(peer, address)
             return None
         if secret is self._keyring.first:
             peer.secret = None
         return plaintext
 
-    def _retransmit(self, peer: _Peer, place: SocketAddress) -> None:
+    def _retransmit(self, peer: _Peer, address: SocketAddress) -> None:
         """Send the last datagram again, unless it already had the peer's boot ID and secret."""
         if peer.last is not None:
             data, recipient, boot, secret = peer.last
             if (boot, secret) != (peer.boot, peer.secret):
-                sealed = self.seal(data, place, recipient)
+                sealed = self.seal(data, address, recipient)
                 peer.last = None
-                self._send(sealed, place)
+                self._send(sealed, address)
 
     def _start_session(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> Session:
         if len(self._sessions) >= SESSIONS_MAX:
@@ -344,7 +344,7 @@ class DatagramSeal:
         self._sessions.clear()
 
     def _send_boot_id(
-        self, data: bytes, place: SocketAddress, secret: Secret, sender: bytes
+        self, data: bytes, address: SocketAddress, secret: Secret, sender: bytes
     ) -> None:
         """Send a peer this node's boot ID and secret ID, which the peer needs to encrypt datagrams
         for this node.
@@ -353,14 +353,14 @@ class DatagramSeal:
         """
         self._responses_sent += 1
         if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= BOOT_RESPONSES_MAX:
-            self._send(self._encrypt(secret, sender, b""), place)
+            self._send(self._encrypt(secret, sender, b""), address)
 
-    def _get_peer(self, place: SocketAddress) -> _Peer:
-        peer = self._peers.get(place)
+    def _get_peer(self, address: SocketAddress) -> _Peer:
+        peer = self._peers.get(address)
         if peer is None:
             if len(self._peers) >= PEERS_MAX:
                 del self._peers[next(iter(self._peers))]
-            peer = self._peers[place] = _Peer()
+            peer = self._peers[address] = _Peer()
         return peer
 
     def _encrypt(self, secret: Secret, receiver: bytes, data: bytes) -> bytes:
@@ -387,8 +387,8 @@ peer can make a node buffer.
 class LinkSeal:
     """Encryption and decryption for one end of a stream connection."""
 
-    def __init__(self, ring: Keyring, send: Callable[[bytes], None], *, dialled: bool) -> None:
-        self._keyring = ring
+    def __init__(self, keyring: Keyring, send: Callable[[bytes], None], *, dialled: bool) -> None:
+        self._keyring = keyring
         self._send = send
         self._dialled = dialled
         self._greeting = b""
@@ -416,12 +416,12 @@ class LinkSeal:
     def revoked(self) -> bool:
         """Whether the connection's secret has been removed from the secret file."""
         if self._clear:
-            return not self._keyring.takes_clear
+            return not self._keyring.accepts_clear
         return self._secret is not None and self._keyring.find(self._secret.id) is None
 
     def begin(self) -> None:
         """Start the handshake if this end initiated the connection."""
-        if self._dialled and self._keyring.speaks_clear:
+        if self._dialled and self._keyring.sends_clear:
             self._clear = True
         elif self._dialled:
             known = b"".join(secret.id for secret in self._keyring.secrets)
@@ -476,7 +476,7 @@ class LinkSeal:
         received = self._peer_greeting + data
         size = REPLY_BYTES if self._dialled else CALL_BYTES
         if received[: len(GREETING)] != GREETING[: len(received)]:
-            if self._keyring.takes_clear and not self._dialled:
+            if self._keyring.accepts_clear and not self._dialled:
                 self._clear = True
                 return received
             if not self._dialled:

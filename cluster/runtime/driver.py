@@ -149,7 +149,7 @@ class Driver:
         config: Config,
         store: Store,
         rng: Random,
-        ring: Keyring | None = None,
+        keyring: Keyring | None = None,
     ) -> None:
         self.name = name
         self.epoch = store.epoch
@@ -162,9 +162,9 @@ class Driver:
         self._faults = TransportFaults(rng)
         self._machine: Machine | None = None
         self._links: PeerLinks | None = None
-        self._keyring = ring
+        self._keyring = keyring
         self._reachability = Reachability()
-        self._datagrams = Datagrams(self, self._faults, ring, self._reachability, name)
+        self._datagrams = Datagrams(self, self._faults, keyring, self._reachability, name)
         self._server: asyncio.Server | None = None
         self._timers = Timers(self._on_timer)
         self._listeners = TopicListeners(config.spread, self._on_listener_closed)
@@ -313,8 +313,8 @@ class Driver:
             self._store.mark_stale()
         self._timers.clear()
         pending_requests, self._pending_requests = self._pending_requests, {}
-        for request_id, (asker, request) in pending_requests.items():
-            asker.answer(request_id, _interrupted_response(request))
+        for request_id, (receiver, request) in pending_requests.items():
+            receiver.answer(request_id, _interrupted_response(request))
 
     def halt_on_error(self, error: BaseException) -> None:
         """Log an unexpected exception and halt the node, because its state may be inconsistent."""
@@ -358,12 +358,12 @@ class Driver:
         )
         self._lag_us = 0
 
-    def _reload_secrets(self, ring: Keyring) -> None:
+    def _reload_secrets(self, keyring: Keyring) -> None:
         """Reload the secrets if their file has changed, and close connections that use a revoked
         one.
         """
         try:
-            changed = ring.refresh()
+            changed = keyring.refresh()
         except ValueError as error:
             self._warn_once(str(error))
             return
@@ -424,16 +424,16 @@ class Driver:
     def next_request(self) -> RequestId:
         return RequestId(next(self._ids))
 
-    def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        """Submit requests to the node. The responses go to `asker`, possibly before this method
+    def ask(self, requests: list[Requested], receiver: AnswerReceiver) -> None:
+        """Submit requests to the node. The responses go to `receiver`, possibly before this method
         returns.
         """
         if self.halted.done():
             for requested in requests:
-                asker.answer(requested.id, _STOPPED)
+                receiver.answer(requested.id, _STOPPED)
             return
         for requested in requests:
-            self._pending_requests[requested.id] = asker, requested.request
+            self._pending_requests[requested.id] = receiver, requested.request
         self.feed(*requests)
 
     def abandon(self, request_id: RequestId) -> None:

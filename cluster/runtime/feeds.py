@@ -259,9 +259,11 @@ class TopicListener:
 
 
 class TopicListeners:
-    def __init__(self, config: SpreadConfig, fewer: Callable[[str, int], None]) -> None:
+    def __init__(
+        self, config: SpreadConfig, on_listener_closed: Callable[[str, int], None]
+    ) -> None:
         self._config = config
-        self._on_listener_closed = fewer
+        self._on_listener_closed = on_listener_closed
         self._topics: dict[str, list[TopicListener]] = {}
         self._missed = 0
 

@@ -136,25 +136,25 @@ class ShutdownRequests:
     process exit immediately.
     """
 
-    def __init__(self, on_defect: Callable[[BaseException], None]) -> None:
+    def __init__(self, on_error: Callable[[BaseException], None]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._on_error = on_defect
+        self._on_error = on_error
         self._requested = False
         self.reason: asyncio.Future[str] = self._loop.create_future()
         self._loop.set_exception_handler(self._on_uncaught_exception)
         for number in signals_to_handle((signal.SIGTERM, signal.SIGINT, signal.SIGHUP)):
             self._loop.add_signal_handler(number, self._on_signal, number)
 
-    def finish_startup(self, *, guarded: bool) -> None:
+    def finish_startup(self, *, exit_on_eof: bool) -> None:
         """Finish startup by freezing the existing objects and enabling garbage collection.
 
-        If `guarded` is true, request a shutdown when standard input is closed.
+        If `exit_on_eof` is true, request a shutdown when standard input is closed.
         """
         gc.collect()
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
-        if guarded:
+        if exit_on_eof:
             try:
                 self._loop.add_reader(0, self._on_stdin_readable)
             except (OSError, ValueError):

@@ -1,4 +1,8 @@
-"""A node's timers, which share one heap."""
+"""A node's timers. They share one heap, and the event loop wakes up only for the earliest.
+
+Timers are set and cancelled thousands of times per second but rarely fire, so cancellation only
+removes the key. A stale heap entry is dropped when it reaches the top, or when most entries are stale.
+"""
 
 from __future__ import annotations
 

@@ -180,7 +180,7 @@ class Network:
 
 
 RESPONSE_TIMEOUT_US: Final = 3 * SECOND
-"""Time without a response after which a connection is closed, as in `cluster.runtime.network.links`."""
+"""Time without a response after which a connection is closed, as in `cluster.runtime.network.monitor`."""
 DIAL_US: Final = SECOND
 WAITING_MAX: Final = 4_096
 

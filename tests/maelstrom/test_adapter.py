@@ -20,7 +20,7 @@ class Talk:
 
     def __init__(self, workload: Workload = "broadcast") -> None:
         self.complaints: list[str] = []
-        self.adapter = MaelstromAdapter(workload, Random(1), complain=self.complaints.append)
+        self.adapter = MaelstromAdapter(workload, Random(1), log_error=self.complaints.append)
         self.now = NOW
         self.msg_id = 0
 

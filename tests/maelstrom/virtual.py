@@ -85,8 +85,8 @@ def run(
             Random(f"node {options.seed} {i}"),
             flush_ms=flush_ms,
             follow_topology=given,
-            tell=facts.append if facts is not None else lambda _fact: None,
-            complain=complain,
+            on_fact=facts.append if facts is not None else lambda _fact: None,
+            log_error=complain,
         )
         nodes[name] = VirtualNode(adapter, clock, runner.wrote)
     runner.begin()

@@ -17,7 +17,7 @@ from cluster.runtime.process import new_event_loop
 Break = Literal["reset", "half-close", "close"]
 BREAKS: Final[tuple[Break, ...]] = get_args(Break)
 LOOPS: Final = {"node": new_event_loop, "asyncio": asyncio.new_event_loop}
-"""The event loop of a node, which is uvloop's where that is installed, and the fallback."""
+"""The event loops to test: the node's loop, which is uvloop if it is installed, and asyncio's."""
 
 
 def escaped_exceptions(loop: str, scenario: Callable[[], Coroutine[Any, Any, None]]) -> list[str]:

@@ -15,7 +15,7 @@ from cluster.errors import ClassifiedError
 def raises_kind(
     error_type: type[ClassifiedError[Any]], kind: str, *data: object
 ) -> Generator[None]:
-    """Expect an error of this kind whose message contains each datum, such as a name or a flag."""
+    """Expect an error of this kind whose message contains each given string, such as a name or a flag."""
     with pytest.raises(error_type) as raised:
         yield
     assert raised.value.kind == kind, raised.value
@@ -52,4 +52,4 @@ INVALID_OPTIONS: Final[list[tuple[dict[str, Any], str, str]]] = [
     ({"join": ("127.0.0.1",)}, "bad-address", "HOST:PORT"),
     ({"join": ("127.0.0.1:0",)}, "bad-address", "HOST:PORT"),
 ]
-"""Changes to valid `NodeOptions`, each with the error code and a datum that the message contains."""
+"""Changes to valid `NodeOptions`, each with the error code and a string that the message contains."""

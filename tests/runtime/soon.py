@@ -9,10 +9,10 @@ from time import monotonic
 DEADLINE_S = 60.0
 
 
-async def soon(is_so: Callable[[], object], what: str = "it") -> None:
+async def soon(condition: Callable[[], object], description: str = "the condition") -> None:
     """Return as soon as the condition holds, or fail at the deadline."""
     deadline = monotonic() + DEADLINE_S
-    while not is_so():
+    while not condition():
         if monotonic() > deadline:
-            raise AssertionError(f"{what} did not come to be")
+            raise AssertionError(f"timed out waiting for {description}")
         await asyncio.sleep(0.002)

@@ -1,4 +1,4 @@
-"""Tests that the driver performs effects in order and stops at the first defect."""
+"""Tests that the driver performs effects in order and stops at the first internal error."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ REFUSAL = Refusal(418, "teapot", "short and stout")
 Script = Callable[[Input, int], list[Effect]]
 
 
-class Puppet:
+class ScriptedMachine:
     """A state machine that records its inputs and returns scripted effects."""
 
     def __init__(self, script: Script) -> None:
@@ -74,21 +74,21 @@ class Puppet:
         return [event for event in self.inputs if isinstance(event, kind)]
 
 
-class Stage(Driver):
+class RunningDriver(Driver):
     """A driver that runs a scripted state machine with real sockets and a real disk."""
 
-    puppet: Puppet
+    machine: ScriptedMachine
     gossip: Address
 
 
 @asynccontextmanager
-async def stage(path: Path, script: Script) -> AsyncGenerator[Stage]:
+async def running_driver(path: Path, script: Script) -> AsyncGenerator[RunningDriver]:
     store = Store(path, "n1", "test", 64)
-    driver = Stage(N1, DEMO, store, Random(0))
-    driver.puppet = Puppet(script)
+    driver = RunningDriver(N1, DEMO, store, Random(0))
+    driver.machine = ScriptedMachine(script)
     udp, tcp = addresses.bind_pair("127.0.0.1:0")
     driver.gossip = addresses.bound_address(tcp)
-    await driver.start(driver.puppet, udp, tcp, driver.gossip)
+    await driver.start(driver.machine, udp, tcp, driver.gossip)
     try:
         yield driver
     finally:
@@ -115,9 +115,9 @@ async def test_input_caused_by_an_effect_is_queued(tmp_path: Path) -> None:
             return [bad, Emit(fact(1)), bad, Emit(fact(2))]
         return []
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         driver.feed(ProcessMeasured(0, 0))
-        assert len(driver.puppet.inputs) == 3
+        assert len(driver.machine.inputs) == 3
         assert [f.seq for f in driver.log.read(0, 9)] == [1, 2]
 
 
@@ -138,7 +138,7 @@ async def test_timers_fire_in_order_once_and_never_early(tmp_path: Path) -> None
             CancelTimer(("never set",)),
         ]
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         driver.feed(ProcessMeasured(0, 0))
         await soon(lambda: len(fired) == 3)
         assert [name for name, _ in fired] == ["early", "moved", "late"]
@@ -146,7 +146,7 @@ async def test_timers_fire_in_order_once_and_never_early(tmp_path: Path) -> None
 
 
 async def test_cancelled_timers_do_not_accumulate(tmp_path: Path) -> None:
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         timers = driver._timers
         for number in range(10_000):
             timers.set((str(number),), clock.now() + 10**9)
@@ -158,10 +158,10 @@ async def test_the_process_is_measured_just_before_each_pulse(tmp_path: Path) ->
     def script(event: Input, now: int) -> list[Effect]:
         return [SetTimer(("pulse",), now + 1_000)] if isinstance(event, Persisted) else []
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         driver.feed(Persisted(0))
-        await soon(lambda: driver.puppet.of(TimerFired))
-        measured, fired = driver.puppet.inputs[-2:]
+        await soon(lambda: driver.machine.of(TimerFired))
+        measured, fired = driver.machine.inputs[-2:]
         assert isinstance(measured, ProcessMeasured)
         assert isinstance(fired, TimerFired)
         assert measured.resident_bytes > 1_000_000
@@ -172,9 +172,11 @@ async def test_completed_persist_is_reported(tmp_path: Path) -> None:
     def script(event: Input, _now: int) -> list[Effect]:
         return [Persist(7, (PutMeta("m", b"x"),))] if isinstance(event, ProcessMeasured) else []
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         driver.feed(ProcessMeasured(0, 0))
-        await soon(lambda: driver.puppet.of(Persisted) == [Persisted(7, "", driver._store.commits)])
+        await soon(
+            lambda: driver.machine.of(Persisted) == [Persisted(7, "", driver._store.commits)]
+        )
 
 
 def answer_with(response: Refusal | Fact | None) -> Script:
@@ -185,33 +187,33 @@ def answer_with(response: Refusal | Fact | None) -> Script:
 
 
 async def test_request_returns_its_response(tmp_path: Path) -> None:
-    async with stage(tmp_path, answer_with(REFUSAL)) as driver:
+    async with running_driver(tmp_path, answer_with(REFUSAL)) as driver:
         assert await driver.request(JoinCommand(Address("127.0.0.1:1"))) == REFUSAL
 
 
 async def test_a_cancelled_request_is_abandoned(tmp_path: Path) -> None:
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         asking = asyncio.ensure_future(driver.request(SnapshotQuery()))
-        await soon(lambda: driver.puppet.of(Requested))
+        await soon(lambda: driver.machine.of(Requested))
         asking.cancel()
-        await soon(lambda: driver.puppet.of(RequestAbandoned) == [RequestAbandoned(RequestId(1))])
+        await soon(lambda: driver.machine.of(RequestAbandoned) == [RequestAbandoned(RequestId(1))])
 
 
 async def test_open_requests_fail_when_the_node_halts(tmp_path: Path) -> None:
     def script(event: Input, _now: int) -> list[Effect]:
         return [Halt("done", failed=False)] if isinstance(event, ProcessMeasured) else []
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         asking = asyncio.ensure_future(driver.request(SnapshotQuery()))
-        await soon(lambda: driver.puppet.of(Requested))
+        await soon(lambda: driver.machine.of(Requested))
         driver.feed(ProcessMeasured(0, 0))
         answer = await asking
         assert isinstance(answer, Refusal)
         assert answer.status == 503
         assert driver.halted.result() == Halt("done", failed=False)
-        seen = len(driver.puppet.inputs)
+        seen = len(driver.machine.inputs)
         driver.feed(ProcessMeasured(0, 0))
-        assert len(driver.puppet.inputs) == seen
+        assert len(driver.machine.inputs) == seen
         assert await driver.request(SnapshotQuery()) == answer
 
 
@@ -233,9 +235,9 @@ async def test_halt_makes_pending_writes_unknown_and_rejects_later_ones(
     def script(event: Input, _now: int) -> list[Effect]:
         return [Halt("done", failed=False)] if isinstance(event, ProcessMeasured) else []
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         asking = asyncio.ensure_future(driver.request(request_))
-        await soon(lambda: driver.puppet.of(Requested))
+        await soon(lambda: driver.machine.of(Requested))
         driver.feed(ProcessMeasured(0, 0))
         assert outcome(await asking) == told
         assert outcome(await driver.request(request_)) == "stopped"
@@ -249,27 +251,27 @@ async def test_defect_is_logged_once_and_halts_the_driver(
             raise ZeroDivisionError("half done")
         return []
 
-    async with stage(tmp_path, script) as driver:
+    async with running_driver(tmp_path, script) as driver:
         driver.feed(ProcessMeasured(0, 0))
         driver.feed(Persisted(1))
         assert driver.halted.result().failed
-        assert driver.puppet.inputs == [ProcessMeasured(0, 0)]
+        assert driver.machine.inputs == [ProcessMeasured(0, 0)]
         assert caplog.text.count("ZeroDivisionError: half done") == 1
 
 
 async def test_node_is_notified_when_a_fault_starts_and_ends(tmp_path: Path) -> None:
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         n2 = NodeId("n2")
         (description,) = driver.fault("cut", (n2,), "both", 0, 0)
         assert n2 in description
         assert driver.fault("heal", (), "both", 0, 0) == ()
-        assert driver.puppet.of(FaultChanged) == [
+        assert driver.machine.of(FaultChanged) == [
             FaultChanged("cut", (n2,), description, False, (description,)),
             FaultChanged("cut", (n2,), "", True, ()),
         ]
 
 
-# --- Clients on the peer port ----------------------------------------------------------------------
+# --- Clients on the gossip port ---------------------------------------------------------------------
 
 
 def call(number: int, *, cluster: str = "") -> bytes:
@@ -292,7 +294,7 @@ async def answers(reader: asyncio.StreamReader, count: int) -> dict[int, Refusal
 
 
 async def test_responses_carry_the_numbers_of_their_calls(tmp_path: Path) -> None:
-    async with stage(tmp_path, answer_with(REFUSAL)) as driver:
+    async with running_driver(tmp_path, answer_with(REFUSAL)) as driver:
         host, port = driver.gossip.split(":")
         reader, writer = await asyncio.open_connection(host, int(port))
         writer.write(call(900) + call(7))
@@ -306,14 +308,14 @@ async def test_calls_and_responses_are_batched_if_both_ends_support_it(
 ) -> None:
     bodies: list[object] = []
 
-    def noting(data: memoryview) -> Packet:
+    def recording_decode(data: memoryview) -> Packet:
         packet = decode(data)
         bodies.append(packet.body)
         return packet
 
-    monkeypatch.setattr("cluster.runtime.network.clients.decode", noting)
-    monkeypatch.setattr(client_module, "decode", noting)
-    async with stage(tmp_path, answer_with(REFUSAL)) as driver:
+    monkeypatch.setattr("cluster.runtime.network.clients.decode", recording_decode)
+    monkeypatch.setattr(client_module, "decode", recording_decode)
+    async with running_driver(tmp_path, answer_with(REFUSAL)) as driver:
         client = PeerClient(driver.gossip)
         assert await client.get(b"k") == REFUSAL
         assert type(bodies[-1]) is ClientAnswer
@@ -324,32 +326,32 @@ async def test_calls_and_responses_are_batched_if_both_ends_support_it(
 
 
 async def test_malformed_call_does_not_affect_other_calls_in_its_packet(tmp_path: Path) -> None:
-    async with stage(tmp_path, answer_with(REFUSAL)) as driver:
+    async with running_driver(tmp_path, answer_with(REFUSAL)) as driver:
         client = PeerClient(driver.gossip, timeout_s=0.2)
         assert await client.get(b"k") == REFUSAL
         bad, good = await asyncio.gather(client.get(b"k", r=1_000), client.get(b"k"))
         assert good == REFUSAL
         assert isinstance(bad, Refusal)
         assert bad.error == "no answer"
-        assert [event for event in driver.puppet.inputs if isinstance(event, Rejected)]
+        assert [event for event in driver.machine.inputs if isinstance(event, Rejected)]
         await client.close()
 
 
 async def test_calls_are_abandoned_when_the_client_disconnects(tmp_path: Path) -> None:
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         host, port = driver.gossip.split(":")
         _, writer = await asyncio.open_connection(host, int(port))
         writer.write(call(1) + call(2))
-        await soon(lambda: len(driver.puppet.of(Requested)) == 2)
+        await soon(lambda: len(driver.machine.of(Requested)) == 2)
         writer.close()
-        await soon(lambda: len(driver.puppet.of(RequestAbandoned)) == 2)
+        await soon(lambda: len(driver.machine.of(RequestAbandoned)) == 2)
 
 
 async def test_too_many_open_calls_on_one_connection_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("cluster.runtime.network.clients.CALLS_OPEN_MAX", 3)
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         host, port = driver.gossip.split(":")
         reader, writer = await asyncio.open_connection(host, int(port))
         writer.write(b"".join(call(number) for number in range(5)))
@@ -363,27 +365,27 @@ async def test_too_many_open_calls_on_one_connection_are_refused(
 async def test_connection_that_sends_hello_is_a_peer(tmp_path: Path) -> None:
     from cluster.messages import Hello
 
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         host, port = driver.gossip.split(":")
         _, writer = await asyncio.open_connection(host, int(port))
         there = Address("127.0.0.1:9")
         hello = Packet("masterless", NodeId("n9"), 1, 0, 0, traced=False, body=Hello(there))
         ping = Packet("masterless", NodeId("n9"), 1, 1, 0, traced=False, body=Ping(1, N1))
         writer.write(encode_frame(hello) + encode_frame(ping))
-        await soon(lambda: driver.puppet.of(Received))
-        (received,) = driver.puppet.of(Received)
+        await soon(lambda: driver.machine.of(Received))
+        (received,) = driver.machine.of(Received)
         assert isinstance(received, Received)
         assert (received.packet, received.source) == (ping, there)
         writer.close()
 
 
 async def test_the_code_of_a_seal_error_reaches_the_node(tmp_path: Path) -> None:
-    async with stage(tmp_path, lambda _event, _now: []) as driver:
+    async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         host, _, port = driver.gossip.rpartition(":")
         with socket.socket(type=socket.SOCK_DGRAM) as peer:
             peer.sendto(DATAGRAM_MARK + bytes(64), (host, int(port)))
-        await soon(lambda: driver.puppet.of(Rejected))
-        (rejected,) = driver.puppet.of(Rejected)
+        await soon(lambda: driver.machine.of(Rejected))
+        (rejected,) = driver.machine.of(Rejected)
         assert (rejected.reason, rejected.code, type(rejected.detail)) == (
             "secret",
             "no-secret",

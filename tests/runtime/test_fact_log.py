@@ -26,7 +26,7 @@ class FakeNode:
         self.seq = 0
         self.stopped = False
 
-    def say(self, count: int) -> None:
+    def emit(self, count: int) -> None:
         for _ in range(count):
             self.seq += 1
             self.log.append(fact(self.seq))
@@ -40,62 +40,62 @@ class FakeNode:
 
 async def test_a_new_observer_gets_a_snapshot_and_then_every_fact() -> None:
     node = FakeNode(100)
-    node.say(10)
+    node.emit(10)
     observer = Observer(node, None)
     assert [f.seq for f in await observer.read(100)] == [10]
-    node.say(3)
+    node.emit(3)
     assert [f.seq for f in await observer.read(2)] == [11, 12]
     assert [f.seq for f in await observer.read(2)] == [13]
 
 
 async def test_resumed_observer_gets_only_the_missed_facts() -> None:
     node = FakeNode(100)
-    node.say(10)
+    node.emit(10)
     observer = Observer(node, (EPOCH, 7))
     assert [f.seq for f in await observer.read(100)] == [8, 9, 10]
 
 
 async def test_resuming_after_the_latest_fact_waits_for_the_next() -> None:
     node = FakeNode(100)
-    node.say(10)
+    node.emit(10)
     reading = asyncio.ensure_future(Observer(node, (EPOCH, 10)).read(100))
     await asyncio.sleep(0)
     assert not reading.done()
-    node.say(1)
+    node.emit(1)
     assert [f.seq for f in await reading] == [11]
 
 
 async def test_slow_observer_gets_the_number_of_lost_facts() -> None:
     node = FakeNode(8)
-    node.say(5)
+    node.emit(5)
     observer = Observer(node, (EPOCH, 3))
     assert [f.seq for f in await observer.read(1)] == [4]
-    node.say(20)  # facts 6 to 25; 18 to 25 are kept
+    node.emit(20)  # Emits facts 6 to 25, of which the log retains 18 to 25.
     lost, snapshot = await observer.read(100)
     assert snapshot.seq == 25
-    assert lost.payload == FactsLost(21)  # 5 to 25
+    assert lost.payload == FactsLost(21)  # The gap covers facts 5 to 25.
     assert lost.seq == 25
-    node.say(1)
+    node.emit(1)
     assert [f.seq for f in await observer.read(100)] == [26]
 
 
 async def test_resuming_after_facts_no_longer_kept_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
-    node.say(30)
+    node.emit(30)
     lost, snapshot = await Observer(node, (EPOCH, 2)).read(100)
     assert (lost.payload, snapshot.seq) == (FactsLost(28), 30)
 
 
 async def test_resuming_from_another_epoch_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
-    node.say(3)
+    node.emit(3)
     lost, snapshot = await Observer(node, (EPOCH - 1, 2)).read(100)
     assert (lost.payload, snapshot.seq) == (FactsLost(0), 3)
 
 
 async def test_resuming_from_an_unknown_position_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
-    node.say(3)
+    node.emit(3)
     facts = await Observer(node, (EPOCH, 99)).read(100)
     assert [f.seq for f in facts] == [3, 3]
 
@@ -103,7 +103,7 @@ async def test_resuming_from_an_unknown_position_starts_with_a_snapshot() -> Non
 async def test_the_log_is_exact_at_every_size() -> None:
     for said in range(20):
         node = FakeNode(7)
-        node.say(said)
+        node.emit(said)
         for since in range(said + 1):
             observer = Observer(node, (EPOCH, since))
             if since == said:
@@ -118,7 +118,7 @@ async def test_the_log_is_exact_at_every_size() -> None:
 
 async def test_closed_log_returns_its_remaining_facts_and_then_nothing() -> None:
     node = FakeNode(8)
-    node.say(1)
+    node.emit(1)
     observer = Observer(node, (EPOCH, 0))
     reading = asyncio.ensure_future(Observer(node, (EPOCH, 1)).read(100))
     await asyncio.sleep(0)

@@ -31,7 +31,7 @@ ENDS_S = 5.0
 
 
 @pytest.fixture(autouse=True)
-def _a_process_to_spare(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
+def _restore_process_state(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
     """Restore the process state that `run_node` changes, because other tests run afterward."""
     monkeypatch.setenv("SSL_CERT_FILE", "")
     monkeypatch.setenv("SSL_CERT_DIR", "")
@@ -158,7 +158,7 @@ def test_sigterm_exits_with_0_and_frees_the_ports(tmp_path: Path) -> None:
 
 @pytest.fixture(scope="module")
 def guarded_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, dict[str, Any], list[str]]:
-    """The exit status, ready line and log of a guarded node whose standard input was closed."""
+    """The exit status, ready line and log of a node with `--exit-on-eof` whose input was closed."""
     path = tmp_path_factory.mktemp("guarded")
     log = path / "n1.log"
     with node(path, "--stdin-guard", "--log", str(log)) as (process, ready):
@@ -203,12 +203,12 @@ os.kill(os.getpid(), signal.SIGKILL)
     done = subprocess.run([sys.executable, "-c", program], stdout=subprocess.PIPE, check=False)
     orphan = int(done.stdout)
     deadline = monotonic() + ENDS_S
-    while _runs(orphan):
+    while _is_running(orphan):
         assert monotonic() < deadline
         sleep(0.01)
 
 
-def _runs(pid: int) -> bool:
+def _is_running(pid: int) -> bool:
     try:
         state = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except FileNotFoundError:

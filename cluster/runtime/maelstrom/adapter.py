@@ -61,8 +61,8 @@ PARTITIONS = 1
 """Number of partitions. One is enough, because each workload uses a single key."""
 
 
-def config_for(copies: int, flush_ms: int) -> Config:
-    """Return a node configuration with `copies` replicas and a broadcast flush period of
+def config_for(replicas: int, flush_ms: int) -> Config:
+    """Return a node configuration with `replicas` replicas and a broadcast flush period of
     `flush_ms`.
 
     In workloads that store data, every node owns every key and W = R = 1. Each node handles reads
@@ -77,7 +77,7 @@ def config_for(copies: int, flush_ms: int) -> Config:
         membership=replace(
             LAN.membership, reconnect_period_us=SECOND, push_pull_period_us=10 * SECOND
         ),
-        ring=RingConfig(partitions=PARTITIONS, replicas=copies, settle_us=150 * MS),
+        ring=RingConfig(partitions=PARTITIONS, replicas=replicas, settle_us=150 * MS),
         data=DataConfig(read_quorum=1, write_quorum=1, hint_retry_us=SECOND),
         spread=replace(LAN.spread, flush_period_us=flush_ms * MS),
         observe=ObserveConfig(pulse_period_us=10 * SECOND),
@@ -123,16 +123,16 @@ class MaelstromAdapter:
         pid: int = 0,
         flush_ms: int = 20,
         follow_topology: bool = False,
-        tell: Callable[[Fact], None] = lambda _fact: None,
-        complain: Callable[[str], None] = lambda _text: None,
+        on_fact: Callable[[Fact], None] = lambda _fact: None,
+        log_error: Callable[[str], None] = lambda _text: None,
     ) -> None:
         self._workload: Workload = workload
         self._rng = rng
         self._pid = pid
         self._flush_ms = flush_ms
         self._follow_topology = follow_topology
-        self._on_fact = tell
-        self._log_error = complain
+        self._on_fact = on_fact
+        self._log_error = log_error
         self._out: list[bytes] = []
         self._host: MaelstromHost | None = None
         self._name = ""
@@ -156,8 +156,8 @@ class MaelstromAdapter:
             line = decode(data)
         except MalformedLineError as error:
             self._log_error(f"invalid message: {error}: {data[:120]!r}")
-            if error.asker and error.msg_id is not None:
-                self._send_error(error.asker, error.msg_id, Code.MALFORMED_REQUEST, str(error))
+            if error.client and error.msg_id is not None:
+                self._send_error(error.client, error.msg_id, Code.MALFORMED_REQUEST, str(error))
             return self._drain()
         try:
             self._handle_message(line)
@@ -232,8 +232,8 @@ class MaelstromAdapter:
         self._name = body.node_id
         self._epoch = self._now // EPOCH_US
         self._all_nodes = tuple(sorted(map(NodeId, body.node_ids)))
-        copies = len(body.node_ids) if self._workload in STORAGE_WORKLOADS else 1
-        config = config_for(copies, self._flush_ms)
+        replicas = len(body.node_ids) if self._workload in STORAGE_WORKLOADS else 1
+        config = config_for(replicas, self._flush_ms)
         self._host = MaelstromHost(
             self._name, self._epoch, config, self._rng, self._send, lambda fact: self._on_fact(fact)
         )

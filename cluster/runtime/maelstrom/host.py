@@ -137,10 +137,10 @@ class MaelstromHost:
         config: Config,
         rng: Random,
         send: Callable[[str, Packet], None],
-        tell: Callable[[Fact], None],
+        on_fact: Callable[[Fact], None],
     ) -> None:
         self._send = send
-        self._on_fact = tell
+        self._on_fact = on_fact
         self._memory = MemoryRecords()
         address = address_of(name)
         self.node = Node(NodeId(name), epoch, address, address, config, self._memory, rng)
@@ -162,13 +162,13 @@ class MaelstromHost:
     def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
         self._feed(Received(packet, address_of(source), size), now)
 
-    def submit(self, request: Request, then: ResponseCallback, now: int) -> None:
-        """Submit a request. `then` is called once with the response, possibly before this method
+    def submit(self, request: Request, on_response: ResponseCallback, now: int) -> None:
+        """Submit a request. `on_response` is called once with the response, possibly before this method
         returns.
         """
         self._last_request += 1
         request_id = RequestId(self._last_request)
-        self._callbacks[request_id] = then
+        self._callbacks[request_id] = on_response
         self._feed(Requested(request_id, request), now)
 
     def due(self) -> int | None:

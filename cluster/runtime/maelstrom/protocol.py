@@ -72,11 +72,11 @@ class _PartialMessage(Struct, frozen=True):
 
 
 class MalformedLineError(ValueError):
-    """An input line is not a valid message. `asker` and `msg_id` identify the request, if known."""
+    """An input line is not a valid message. `client` and `msg_id` identify the request, if known."""
 
-    def __init__(self, why: str, asker: str = "", msg_id: int | None = None) -> None:
-        super().__init__(why)
-        self.asker = asker
+    def __init__(self, message: str, client: str = "", msg_id: int | None = None) -> None:
+        super().__init__(message)
+        self.client = client
         self.msg_id = msg_id
 
 

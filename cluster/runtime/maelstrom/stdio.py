@@ -1,4 +1,8 @@
-"""The entry point of a Maelstrom node process."""
+"""The entry point of a Maelstrom node process.
+
+A single thread runs a `select` loop. Standard output carries only protocol messages. Diagnostics go
+to standard error, which Maelstrom saves in a file for each node.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
         pid=os.getpid(),
         flush_ms=flush_ms,
         follow_topology=follow_topology,
-        complain=log_error,
+        log_error=log_error,
     )
     source, buffer = sys.stdin.fileno(), bytearray()
     while not adapter.halted:

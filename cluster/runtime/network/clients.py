@@ -56,8 +56,8 @@ class RequestSink(Protocol):
 
     def next_request(self) -> RequestId: ...
 
-    def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        """Submit a batch of requests. The responses go to `asker`, possibly before this method
+    def ask(self, requests: list[Requested], receiver: AnswerReceiver) -> None:
+        """Submit a batch of requests. The responses go to `receiver`, possibly before this method
         returns.
         """
         ...
@@ -75,10 +75,10 @@ class ClientConnection:
     """A client's TCP connection to the node. It implements `FrameReader` and `AnswerReceiver`."""
 
     def __init__(
-        self, stream: FramedStream, desk: RequestSink, cluster: str, name: NodeId, epoch: int
+        self, stream: FramedStream, node: RequestSink, cluster: str, name: NodeId, epoch: int
     ) -> None:
         self._stream = stream
-        self._node = desk
+        self._node = node
         self._cluster = cluster
         self._name = name
         self._epoch = epoch

@@ -46,15 +46,15 @@ class Datagrams(asyncio.DatagramProtocol):
 
     def __init__(
         self,
-        listener: DatagramReceiver,
+        receiver: DatagramReceiver,
         faults: TransportFaults,
-        ring: Keyring | None = None,
+        keyring: Keyring | None = None,
         reachability: Reachability | None = None,
         name: NodeId = NOBODY,
     ) -> None:
         self._reachability = reachability or Reachability()
-        self._listener = listener
-        self._seal = None if ring is None else ring.datagrams(self._put_sealed, name)
+        self._receiver = receiver
+        self._seal = None if keyring is None else keyring.datagrams(self._put_sealed, name)
         self._faults = faults
         self.bytes_out = 0
         """Bytes sent since the caller last reset this counter."""
@@ -66,7 +66,7 @@ class Datagrams(asyncio.DatagramProtocol):
     def send(self, to: NodeId, address: Address, packet: Packet) -> None:
         destination = parse_address(address)
         if destination is None:
-            self._listener.rejected("unknown", address, "invalid destination address")
+            self._receiver.rejected("unknown", address, "invalid destination address")
             return
         data = encode(packet)
         self.sent_bytes.add(packet, len(data))
@@ -75,10 +75,10 @@ class Datagrams(asyncio.DatagramProtocol):
         faults = self._faults
         if faults.active:
             if faults.is_cut(to, address, "out"):
-                self._listener.rejected("cut", to or address, OUTGOING_CUT)
+                self._receiver.rejected("cut", to or address, OUTGOING_CUT)
                 return
             if faults.should_drop(to, address):
-                self._listener.rejected(
+                self._receiver.rejected(
                     "loss", to or address, "outgoing packet dropped by injected loss"
                 )
                 return
@@ -104,7 +104,7 @@ class Datagrams(asyncio.DatagramProtocol):
         elif (":" in host) != (":" in self._bound_host):
             families = ("IPv6", "IPv4") if ":" in host else ("IPv4", "IPv6")
             detail = "has an {} address, but this node sends from an {} address".format(*families)
-            self._listener.rejected("family", format_address(*destination), detail)
+            self._receiver.rejected("family", format_address(*destination), detail)
             return
         self.bytes_out += len(data)
         transport.sendto(data, (host, port))
@@ -129,13 +129,13 @@ class Datagrams(asyncio.DatagramProtocol):
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
         sender_address = plain_host(addr[0]), addr[1]
         source = format_address(*sender_address)
-        listener = self._listener
+        receiver = self._receiver
         try:
             plaintext = data if self._seal is None else self._seal.open(data, sender_address)
             if plaintext is None:
                 return
             if len(plaintext) > PACKET_BYTES_MAX:
-                listener.rejected(
+                receiver.rejected(
                     "oversized", source, f"the datagram is too large ({len(data)} bytes)"
                 )
                 return
@@ -143,26 +143,26 @@ class Datagrams(asyncio.DatagramProtocol):
         except SealError as error:
             # A node receives its own datagrams if it has taken over a dead member's address.
             reason = "unknown" if error.code == "reflected" else "secret"
-            listener.rejected(reason, source, CodedDetail(str(error), error.code))
+            receiver.rejected(reason, source, CodedDetail(str(error), error.code))
             return
         except MalformedMessageError as error:
             if self._seal is None and data[:1] == DATAGRAM_MARK:
-                listener.rejected("secret", source, NO_SECRET_HERE)
+                receiver.rejected("secret", source, NO_SECRET_HERE)
             else:
-                listener.rejected("malformed", source, str(error))
+                receiver.rejected("malformed", source, str(error))
             return
         faults = self._faults
         if faults.active:
             if faults.is_cut(packet.sender, source, "in"):
-                listener.rejected("cut", packet.sender or source, INCOMING_CUT)
+                receiver.rejected("cut", packet.sender or source, INCOMING_CUT)
                 return
             if faults.should_drop(packet.sender, source):
-                listener.rejected(
+                receiver.rejected(
                     "loss", packet.sender or source, "incoming packet dropped by injected loss"
                 )
                 return
-        listener.datagram_from(packet.sender, source)
-        listener.arrived([Received(packet, source, len(data))])
+        receiver.datagram_from(packet.sender, source)
+        receiver.arrived([Received(packet, source, len(data))])
 
     def error_received(self, exc: Exception) -> None:
         """Ignore a delivery error, because the protocol detects lost datagrams itself."""

@@ -138,12 +138,12 @@ class TransportFaults:
 
     # --- queries from the transport --------------------------------------------------------------
 
-    def is_cut(self, name: NodeId, address: Address, way: Literal["in", "out"]) -> bool:
-        """Return whether traffic in direction `way` is dropped for this peer."""
+    def is_cut(self, name: NodeId, address: Address, direction: Literal["in", "out"]) -> bool:
+        """Return whether traffic in this direction is dropped for this peer."""
         for peer in (name, address, EVERYONE):
-            direction = self._cut.get(peer)
-            if direction is not None:
-                return direction in ("both", way)
+            cut = self._cut.get(peer)
+            if cut is not None:
+                return cut in ("both", direction)
         return False
 
     def is_severed(self, name: NodeId, address: Address) -> bool:

@@ -1,20 +1,8 @@
-"""The transport between nodes: UDP datagrams, and one bidirectional TCP connection per peer.
-
-A datagram carries one probe or gossip packet. Oversized and malformed datagrams are dropped.
-
-A connection is dialled on the first send and carries frames, with one write per event loop
-iteration. If both peers dial at once, both prefer the connection from the lower address, which
-preserves the message order. The other connection is closed once it is idle.
+"""TCP transport, with one bidirectional connection per peer, which is dialled on the first send.
 
 The way in which a connection fails is evidence for the failure detector: "refused" (nothing listens
 on the port), "timeout" or "closed". A connection that closes unexpectedly is redialled immediately,
 because a refused connection is the fastest reliable sign that a process was killed.
-
-Packet loss doesn't close a connection. TCP retransmits with a backoff of up to two minutes, which
-would keep a cluster split for that long after the network heals. A node therefore responds to
-incoming traffic within `KEEPALIVE_INTERVAL_S`, with a `Hello` if it has nothing else to send. A
-connection that gets no response for `RESPONSE_TIMEOUT_US` is closed and redialled. TCP keepalive
-does the same for an idle connection.
 
 On an encrypted connection, the handshake ends with a `Hello` in each direction, which authenticates
 the names of both nodes. A packet is then sent only if it is meant for the node at the other end.
@@ -116,21 +104,21 @@ class PeerLinks:
 
     def __init__(
         self,
-        ours: Address,
+        own_address: Address,
         hello: Packet,
-        board: LinkEvents,
+        events: LinkEvents,
         faults: TransportFaults,
-        ring: Keyring | None = None,
+        keyring: Keyring | None = None,
         reachability: Reachability | None = None,
     ) -> None:
         self._reachability = reachability or Reachability()
-        self._keyring = ring
-        self._own_address = ours
+        self._keyring = keyring
+        self._own_address = own_address
         self._cluster = hello.cluster
         self._hello = hello
         self._identity = ""
         """The cluster identity in the packet that this node sent last."""
-        self._events = board
+        self._events = events
         self._faults = faults
         self._peers: dict[Address, PeerLink] = {}
         self._peer_by_stream: dict[FramedStream, PeerLink | None] = {}
@@ -176,7 +164,7 @@ class PeerLinks:
         elif faults.is_cut(peer.name, address, "out"):
             self._events.rejected("cut", peer.name or address, OUTGOING_CUT)
         elif delay_us := self._injected_delay_us(peer, stream):
-            stream.write_late(framed, delay_us)
+            stream.write_delayed(framed, delay_us)
         else:
             stream.write(framed)
 
@@ -468,10 +456,10 @@ class PeerLinks:
         stream.compound = hello.compound
         return peer
 
-    def readdress(self, ours: Address) -> None:
+    def readdress(self, own_address: Address) -> None:
         """Change this node's advertised address, and announce it to the connected peers."""
-        self._own_address = ours
-        self._hello = replace(self._hello, body=Hello(ours, answers=True, compound=True))
+        self._own_address = own_address
+        self._hello = replace(self._hello, body=Hello(own_address, answers=True, compound=True))
         for stream, peer in self._peer_by_stream.items():
             if peer is not None and peer.answers:
                 stream.write_answer(self._greeting())

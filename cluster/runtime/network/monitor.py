@@ -1,4 +1,11 @@
-"""Detection of connections that have failed silently."""
+"""Detection of connections that have failed silently.
+
+Packet loss doesn't close a connection. TCP retransmits with a backoff of up to two minutes, which
+would keep a cluster split for that long after the network heals. A node therefore responds to
+incoming traffic within `KEEPALIVE_INTERVAL_S`, with a `Hello` if it has nothing else to send. A
+connection that gets no response for `RESPONSE_TIMEOUT_US` is closed and redialled. TCP keepalive
+does the same for an idle connection.
+"""
 
 from __future__ import annotations
 

@@ -41,10 +41,10 @@ class Names(Struct, frozen=True):
     """A node's advertised addresses and seeds, each of which may contain a host name."""
 
     gossip: str
-    window: str
+    http_address: str
     """Advertised address of the HTTP API."""
     seeds: tuple[str, ...]
-    outside: bool = False
+    exposed: bool = False
     """Whether the node listens on an address other than loopback."""
     ipv4: bool = False
     """Whether the node listens only on IPv4."""
@@ -52,14 +52,16 @@ class Names(Struct, frozen=True):
     @property
     def numeric(self) -> bool:
         """Whether all addresses are numeric, so that no DNS lookup is needed."""
-        return all(parse_address(address) for address in (self.gossip, self.window, *self.seeds))
+        return all(
+            parse_address(address) for address in (self.gossip, self.http_address, *self.seeds)
+        )
 
     def resolve(self, known: NamesChanged | None = None) -> NamesChanged | None:
         """Resolve all names, or return None if the node's own name doesn't resolve. This call
         blocks.
         """
         gossip = self._resolve_own(self.gossip, known.gossip if known else "")
-        http_address = self._resolve_own(self.window, known.window if known else "")
+        http_address = self._resolve_own(self.http_address, known.window if known else "")
         if gossip is None or http_address is None:
             return None
         resolved = dict.fromkeys(address for seed in self.seeds for address in resolve_all(seed))
@@ -87,7 +89,7 @@ class Names(Struct, frozen=True):
         """
         host, _ = split_name(self.gossip) or ("", 0)
         endpoint = parse_address(found.gossip)
-        if not self.outside or host == "localhost" or parse_address(self.gossip) is not None:
+        if not self.exposed or host == "localhost" or parse_address(self.gossip) is not None:
             return ""
         if endpoint is None or not is_local(endpoint[0]):
             return ""
@@ -98,26 +100,30 @@ class Names(Struct, frozen=True):
 
 
 def advertised_names(
-    gossip: Address, window: Address, advertise: str, advertise_window: str, seeds: tuple[str, ...]
+    gossip: Address,
+    http_address: Address,
+    advertise: str,
+    advertise_http: str,
+    seeds: tuple[str, ...],
 ) -> Names:
-    """Return the addresses that a node advertises to its peers. `gossip` and `window` are the
+    """Return the addresses that a node advertises to its peers. `gossip` and `http_address` are the
     addresses to which its gossip port and HTTP API are bound.
 
     An advertised port of 0 is replaced by the bound port. By default, the HTTP API is advertised
-    with the same host as the gossip address. This doesn't apply if `advertise_window` is set or the
+    with the same host as the gossip address. This doesn't apply if `advertise_http` is set or the
     API listens on loopback.
     """
     _, gossip_port = split_name(gossip) or ("", 0)
-    window_host, window_port = split_name(window) or ("", 0)
+    http_host, http_port = split_name(http_address) or ("", 0)
     advertised = _with_port(advertise, gossip_port) if advertise else gossip
     host, _ = split_name(advertised) or ("", 0)
     bound_host, _ = split_name(gossip) or ("", 0)
-    outside, ipv4 = not is_loopback(bound_host), ":" not in bound_host
-    if advertise_window:
-        return Names(advertised, _with_port(advertise_window, window_port), seeds, outside, ipv4)
-    if is_wildcard(window_host) or (advertise and not is_loopback(window_host)):
-        window = format_address(host, window_port)
-    return Names(advertised, window, seeds, outside, ipv4)
+    exposed, ipv4 = not is_loopback(bound_host), ":" not in bound_host
+    if advertise_http:
+        return Names(advertised, _with_port(advertise_http, http_port), seeds, exposed, ipv4)
+    if is_wildcard(http_host) or (advertise and not is_loopback(http_host)):
+        http_address = format_address(host, http_port)
+    return Names(advertised, http_address, seeds, exposed, ipv4)
 
 
 def _with_port(address: str, port: int) -> str:
@@ -157,7 +163,7 @@ async def _resolve_in_thread(
     return await future
 
 
-async def resolve_own_addresses(names: Names, say: Callable[[str], None]) -> NamesChanged:
+async def resolve_own_addresses(names: Names, warn: Callable[[str], None]) -> NamesChanged:
     """Wait until the node's own names resolve, and return all resolved addresses.
 
     Raise `BindError` after `OWN_NAME_TIMEOUT_S`, or if peers could not reach the result.
@@ -170,11 +176,13 @@ async def resolve_own_addresses(names: Names, say: Callable[[str], None]) -> Nam
     while (resolved := await _resolve_in_thread(names)) is None:
         if loop.time() > deadline:
             raise BindError(
-                f"Cannot resolve the host name in {names.gossip} or {names.window}.",
+                f"Cannot resolve the host name in {names.gossip} or {names.http_address}.",
                 kind="unknown-host",
             )
         if not warned:
-            say(f"cannot resolve the host name in {names.gossip} or {names.window} yet; retrying")
+            warn(
+                f"cannot resolve the host name in {names.gossip} or {names.http_address} yet; retrying"
+            )
             warned = True
         await asyncio.sleep(RETRY_S)
     if message := names.describe_unreachable(resolved):
@@ -183,9 +191,9 @@ async def resolve_own_addresses(names: Names, say: Callable[[str], None]) -> Nam
 
 
 async def follow_names(
-    names: Names, known: NamesChanged, changed: Callable[[NamesChanged], None]
+    names: Names, known: NamesChanged, on_change: Callable[[NamesChanged], None]
 ) -> None:
-    """Resolve the names periodically until cancelled, and call `changed` when the result changes."""
+    """Resolve the names periodically until cancelled, and call `on_change` when the result changes."""
     while True:
         await asyncio.sleep(RESOLVE_INTERVAL_S if known.seeds or not names.seeds else RETRY_S)
         resolved = await _resolve_in_thread(names, known)
@@ -195,4 +203,4 @@ async def follow_names(
             resolved = NamesChanged(known.seeds, resolved.gossip, resolved.window)
         if resolved != known:
             known = resolved
-            changed(resolved)
+            on_change(resolved)

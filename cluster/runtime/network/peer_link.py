@@ -1,4 +1,8 @@
-"""The connections to one peer."""
+"""The connections to one peer.
+
+If both peers dial at once, both prefer the connection from the lower address, which preserves the
+message order. The other connection is closed once it is idle.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ class PeerLink:
         "stream",
     )
 
-    def __init__(self, address: Address, ours: Address) -> None:
+    def __init__(self, address: Address, own_address: Address) -> None:
         self.address = address
         self.name = NodeId("")
         """The peer's node name, or "" until it is known."""
@@ -54,7 +58,7 @@ class PeerLink:
         self.queue: list[tuple[bytes, NodeId]] = []
         """Frames that wait for a connection, each with the only node that may receive it."""
         self._queued_bytes = 0
-        self._dials_first = ours < address
+        self._dials_first = own_address < address
 
     def add(self, stream: FramedStream, *, dialled: bool) -> FramedStream | None:
         """Add a connection, and return the previous connection in the same direction, if any."""

@@ -66,19 +66,19 @@ class FramedStream(asyncio.Protocol):
     def __init__(
         self,
         reader: FrameReader,
-        made: Callable[[FramedStream], None] | None = None,
-        ring: Keyring | None = None,
-        sent: SentBytes | None = None,
+        on_accepted: Callable[[FramedStream], None] | None = None,
+        keyring: Keyring | None = None,
+        sent_bytes: SentBytes | None = None,
         http_response: bytes = b"",
     ) -> None:
         self.reader = reader
         self._http_response = http_response
         """The response for an HTTP client. Empty once the other end is known not to be one."""
         self._misdirected = False
-        self._sent = sent or SentBytes()
+        self._sent = sent_bytes or SentBytes()
         self.greeted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Resolves when the encryption handshake finishes, or on connect if there is no secret."""
-        self._keyring = ring
+        self._keyring = keyring
         self._seal: LinkSeal | None = None
         self.source = ""
         """The remote address of the socket."""
@@ -104,11 +104,11 @@ class FramedStream(asyncio.Protocol):
         """Whether the connection is closed or closing. `FrameReader.ended` is called when it has
         closed.
         """
-        self._on_connected = made
+        self._on_accepted = on_accepted
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
         # An incoming connection can come from anyone, so its first frame has a lower size limit.
-        first_frame_limit = CLIENT_FRAME_BYTES_MAX if made is not None else None
+        first_frame_limit = CLIENT_FRAME_BYTES_MAX if on_accepted is not None else None
         self._deframer = Deframer(first_frame_bytes_max=first_frame_limit)
         self.compound = False
         """Whether the other end accepts `Compound` packets."""
@@ -117,7 +117,7 @@ class FramedStream(asyncio.Protocol):
         self._waiting_bytes = 0
         self._delayed_frames: deque[tuple[int, bytes]] = deque()
         self.held_until = 0
-        """Time when the last frame that `write_late` delays is due."""
+        """Time when the last frame that `write_delayed` delays is due."""
         self._release_next: asyncio.TimerHandle | None = None
 
     @property
@@ -149,7 +149,7 @@ class FramedStream(asyncio.Protocol):
     def write(self, packet: Packet | bytes) -> None:
         """Queue a packet or an encoded frame, to be sent at the end of this event loop iteration."""
         if self._delayed_frames:
-            self.write_late(encode_frame(packet) if isinstance(packet, Packet) else packet, 0)
+            self.write_delayed(encode_frame(packet) if isinstance(packet, Packet) else packet, 0)
             return
         if self._out and self.unanswered:
             self._out.append(packet)
@@ -168,22 +168,22 @@ class FramedStream(asyncio.Protocol):
         self._out.append(framed)
         self.owes_answer = False
 
-    def write_late(self, framed: bytes, late_us: int) -> None:
+    def write_delayed(self, framed: bytes, delay_us: int) -> None:
         """Send a frame after a delay. Later frames wait behind it, which preserves their order."""
-        due = clock.now() + late_us
+        due = clock.now() + delay_us
         self.held_until = max(self.held_until, due)
         self._delayed_frames.append((due, framed))
         self._waiting_bytes += len(framed)
         if self._waiting_bytes > BACKLOG_BYTES_MAX:
             self.abort()
         elif len(self._delayed_frames) == 1:
-            self._release_next = self._loop.call_later(late_us / 1e6, self._release)
+            self._release_next = self._loop.call_later(delay_us / 1e6, self._release)
 
-    def shorten_delays(self, late_us: int) -> None:
-        """Shorten the delay of all frames queued by `write_late` to at most `late_us`."""
+    def shorten_delays(self, delay_us: int) -> None:
+        """Shorten the delay of all frames queued by `write_delayed` to at most `delay_us`."""
         if not self._delayed_frames or self._release_next is None:
             return
-        latest = clock.now() + late_us
+        latest = clock.now() + delay_us
         self._delayed_frames = deque(
             (min(due, latest), framed) for due, framed in self._delayed_frames
         )
@@ -259,14 +259,12 @@ class FramedStream(asyncio.Protocol):
         if self._keyring is None:
             self.greeted.set_result(None)
         else:
-            self._seal = self._keyring.link(
-                self._write_greeting, dialled=self._on_connected is None
-            )
+            self._seal = self._keyring.link(self._write_greeting, dialled=self._on_accepted is None)
             self._seal.begin()
             if self._seal.ready:
                 self.greeted.set_result(None)
-        if self._on_connected is not None:
-            self._on_connected(self)
+        if self._on_accepted is not None:
+            self._on_accepted(self)
 
     def data_received(self, data: bytes) -> None:
         if self._http_response and self._reject_http_client(data):

@@ -1,6 +1,6 @@
 """The worker: the process in which a node's rooms file is imported and its callbacks run.
 
-`room_host` starts it with one end of a socket pair, whose descriptor is the only argument. Each
+`RoomHost` starts it with one end of a socket pair, whose descriptor is the only argument. Each
 frame on the socket is a length and a MessagePack value:
 
 1. The worker sends an empty frame once the interpreter has started.

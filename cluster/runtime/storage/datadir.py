@@ -150,8 +150,8 @@ def _in_use_message(path: Path, owner: str) -> str:
     return f"{path} is in use by process {owner}. Stop that node first, or {alternative}."
 
 
-def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
-    """Verify that the directory belongs to the node `wanted`, and persist a new boot epoch.
+def claim_directory(path: Path, expected: Identity, wall_ms: int) -> Identity:
+    """Verify that the directory belongs to the node `expected`, and persist a new boot epoch.
 
     The epoch increases even if the system clock was set back. It is at least the Unix time in
     milliseconds, so it also increases after the disk was lost. Seconds would be too coarse, because
@@ -164,13 +164,13 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
         raise StoreError(
-            f"{path} is an older copy of the data of {wanted.name}. Choose an empty --data directory, and the other nodes will restore the data. If this is the only remaining copy, delete {path / OLDER_COPY_FILE} and restart the node.",
+            f"{path} is an older copy of the data of {expected.name}. Choose an empty --data directory, and the other nodes will restore the data. If this is the only remaining copy, delete {path / OLDER_COPY_FILE} and restart the node.",
             kind="older-copy",
         )
     if stored is not None:
-        _check_identity(path, wanted, stored)
+        _check_identity(path, expected, stored)
     last_epoch = 0 if stored is None else stored.epoch
-    identity = replace(wanted, epoch=max(wall_ms, last_epoch + 1), last_epoch=last_epoch)
+    identity = replace(expected, epoch=max(wall_ms, last_epoch + 1), last_epoch=last_epoch)
     try:
         _write_identity(path, identity)
     except OSError as error:
@@ -178,13 +178,13 @@ def claim_directory(path: Path, wanted: Identity, wall_ms: int) -> Identity:
     return identity
 
 
-def raise_epoch(path: Path, held: Identity, epoch: int) -> None:
+def raise_epoch(path: Path, identity: Identity, epoch: int) -> None:
     """Persist `epoch` so that the next boot uses a higher one.
 
     A write error is ignored, because the node's peers will report the epoch again.
     """
     with suppress(OSError):
-        _write_identity(path, replace(held, epoch=epoch))
+        _write_identity(path, replace(identity, epoch=epoch))
 
 
 def mark_older_copy(path: Path) -> None:

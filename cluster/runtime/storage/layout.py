@@ -1,4 +1,12 @@
-"""The keys and values in the LMDB tables."""
+"""The keys and values in the LMDB tables.
+
+LMDB limits keys to 511 bytes, but a masterless key can have 1,024. Each record is therefore stored
+under its partition and the hash of its key, and the value contains the full key. Scans run in hash
+order, which is sufficient because the last key of a page determines where the next page starts.
+
+LMDB has no checksums, so every value is prefixed with one. A value with a wrong checksum is treated
+as absent.
+"""
 
 from __future__ import annotations
 

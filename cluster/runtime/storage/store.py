@@ -158,32 +158,32 @@ class Store:
 
     def start(
         self,
-        soon: Wake,
+        call_soon: Wake,
         wake: Wake,
-        persisted: Callable[[int], None],
-        refused: Callable[[int, str], None],
-        rotted: OnDamage | None = None,
-        later: Later | None = None,
+        on_persisted: Callable[[int], None],
+        on_refused: Callable[[int, str], None],
+        on_corruption: OnDamage | None = None,
+        call_later: Later | None = None,
     ) -> None:
         """Start the commit thread.
 
-        `persisted` is called with the highest durable token, and `refused` with the token of each
-        failed write. `rotted` is called once for each corrupt row that is read.
+        `on_persisted` is called with the highest durable token, and `on_refused` with the token of each
+        failed write. `on_corruption` is called once for each corrupt row that is read.
 
-        `soon` schedules a function on the event loop, and `wake` does the same from any thread. If
-        `later` is None, commits are never delayed to collect more writes.
+        `call_soon` schedules a function on the event loop, and `wake` does the same from any thread. If
+        `call_later` is None, commits are never delayed to collect more writes.
         """
-        self._soon = soon
-        self._later = later
+        self._soon = call_soon
+        self._later = call_later
         self._wake = wake
-        self._persisted = persisted
-        self._refused = refused
-        if rotted is not None:
-            self._on_corruption = rotted
+        self._persisted = on_persisted
+        self._refused = on_refused
+        if on_corruption is not None:
+            self._on_corruption = on_corruption
         self._thread.start()
         if self._queued.tokens:
             self._commit_scheduled = True
-            soon(self._commit)
+            call_soon(self._commit)
 
     def raise_epoch(self, epoch: int) -> None:
         """Record that an earlier boot already used `epoch`, so that the next boot chooses a higher

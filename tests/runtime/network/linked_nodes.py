@@ -27,7 +27,7 @@ class Exchange:
     """One node's sockets, with a record of every event that a driver would receive."""
 
     def __init__(
-        self, name: str, address: Address, ring: Keyring | None = None, *, compound: bool = True
+        self, name: str, address: Address, keyring: Keyring | None = None, *, compound: bool = True
     ) -> None:
         self.name = NodeId(name)
         self.address = address
@@ -37,14 +37,14 @@ class Exchange:
         self.rejections: list[tuple[DropReason, str]] = []
         self.details: list[str] = []
         self.lost: list[tuple[Address, LossReason]] = []
-        self.chunks: list[FramedStream] = []
+        self.client_streams: list[FramedStream] = []
         self.reader: FrameReader | None = None
-        """Handler for client connections. None means that there are too many."""
+        """Handler for client connections. None means that the client limit is reached."""
         self.faults = TransportFaults(Random(1))
         greeting = Hello(address, answers=True, compound=compound)
         hello = Packet("test", self.name, 1, 0, 0, traced=False, body=greeting)
-        self.links = PeerLinks(address, hello, self, self.faults, ring)
-        self.datagrams = Datagrams(self, self.faults, ring, name=self.name)
+        self.links = PeerLinks(address, hello, self, self.faults, keyring)
+        self.datagrams = Datagrams(self, self.faults, keyring, name=self.name)
         self.server: asyncio.Server | None = None
 
     # --- Driver interface ----------------------------------------------------------------------
@@ -67,7 +67,7 @@ class Exchange:
         self.lost.append((address, reason))
 
     def client(self, stream: FramedStream) -> FrameReader | None:
-        self.chunks.append(stream)
+        self.client_streams.append(stream)
         return self.reader
 
     # --- Test interface ------------------------------------------------------------------------
@@ -105,8 +105,8 @@ async def exchanges(
     )
     made: list[Exchange] = []
     for name, (udp, tcp) in zip(names, pairs, strict=True):
-        ring = (rings or {}).get(name)
-        each = Exchange(name, addresses.bound_address(udp), ring, compound=compound)
+        keyring = (rings or {}).get(name)
+        each = Exchange(name, addresses.bound_address(udp), keyring, compound=compound)
         await loop.create_datagram_endpoint(lambda each=each: each.datagrams, sock=udp)
         each.server = await loop.create_server(each.links.accept, sock=tcp)
         made.append(each)

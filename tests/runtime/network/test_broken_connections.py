@@ -42,14 +42,14 @@ CHUNK_BYTES = (13, 65_536)
 
 
 @pytest.fixture(params=["clear", "secret"])
-def ring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring | None:
+def keyring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring | None:
     if request.param == "clear":
         return None
     (tmp_path / "secret").write_text("a-secret-of-this-test-0123456789\n")
     return Keyring(tmp_path / "secret")
 
 
-class Desk:
+class FakeNode:
     """A `RequestSink` that answers every request, at once or when another request is abandoned."""
 
     def __init__(self, *, at_once: bool = True) -> None:
@@ -61,8 +61,8 @@ class Desk:
     def next_request(self) -> RequestId:
         return RequestId(next(self._ids))
 
-    def ask(self, requests: list[Requested], asker: AnswerReceiver) -> None:
-        self.waiting |= {request.id: asker for request in requests}
+    def ask(self, requests: list[Requested], receiver: AnswerReceiver) -> None:
+        self.waiting |= {request.id: receiver for request in requests}
         if self._at_once:
             self._answer_all()
 
@@ -72,8 +72,8 @@ class Desk:
 
     def _answer_all(self) -> None:
         while self.waiting:
-            request_id, asker = self.waiting.popitem()
-            asker.answer(request_id, Refusal(503, "stopped", ""))
+            request_id, receiver = self.waiting.popitem()
+            receiver.answer(request_id, Refusal(503, "stopped", ""))
 
     def client_gone(self) -> None:
         self.clients_gone += 1
@@ -82,8 +82,8 @@ class Desk:
         pytest.fail(f"{reason} from {peer}: {detail}")
 
 
-def serve_clients(node: Exchange, desk: Desk) -> None:
-    node.client = lambda stream: ClientConnection(stream, desk, "test", node.name, 1)
+def serve_clients(node: Exchange, sink: FakeNode) -> None:
+    node.client = lambda stream: ClientConnection(stream, sink, "test", node.name, 1)
 
 
 async def break_after(
@@ -105,10 +105,11 @@ async def break_after(
 
 @pytest.mark.parametrize("loop", LOOPS)
 def test_nodes_reconnect_after_a_break_at_every_step_of_their_handshake(
-    loop: str, ring: Keyring | None
+    loop: str, keyring: Keyring | None
 ) -> None:
     async def attempt(steps: int, chunk_bytes: int, how: Break) -> bool:
-        async with exchanges("a", "b", rings={"a": ring, "b": ring} if ring else None) as (a, b):
+        rings = {"a": keyring, "b": keyring} if keyring else None
+        async with exchanges("a", "b", rings=rings) as (a, b):
             relay = Relay(b.address)
             a.links.send(b.name, relay.address, ping(a.name, 1))
 
@@ -137,11 +138,11 @@ def test_nodes_reconnect_after_a_break_at_every_step_of_their_handshake(
 
 @pytest.mark.parametrize("loop", LOOPS)
 def test_client_and_node_survive_a_break_at_every_step_of_a_call(
-    loop: str, ring: Keyring | None
+    loop: str, keyring: Keyring | None
 ) -> None:
     async def attempt(node: Exchange, steps: int, chunk_bytes: int, how: Break) -> bool:
         relay = Relay(node.address)
-        client = PeerClient(relay.address, cluster="test", ring=ring)
+        client = PeerClient(relay.address, cluster="test", ring=keyring)
         call = asyncio.create_task(client.get(b"key"))
         complete = await break_after(relay, steps, chunk_bytes, how, call.done)
         response = await call
@@ -151,8 +152,8 @@ def test_client_and_node_survive_a_break_at_every_step_of_a_call(
         return complete
 
     async def scenario() -> None:
-        async with exchanges("a", rings={"a": ring} if ring else None) as (node,):
-            serve_clients(node, Desk())
+        async with exchanges("a", rings={"a": keyring} if keyring else None) as (node,):
+            serve_clients(node, FakeNode())
             for chunk_bytes, how in product(CHUNK_BYTES, BREAKS):
                 steps = 0
                 while not await attempt(node, steps, chunk_bytes, how):
@@ -171,14 +172,14 @@ def call_frame(number: int) -> bytes:
 def test_answer_for_a_client_that_is_disconnecting_is_dropped(loop: str) -> None:
     async def scenario() -> None:
         async with exchanges("a") as (node,):
-            desk = Desk(at_once=False)
-            serve_clients(node, desk)
+            sink = FakeNode(at_once=False)
+            serve_clients(node, sink)
             with connect(node.address) as connection:
                 connection.send(call_frame(1) + call_frame(2))
-                await soon(lambda: len(desk.waiting) == 2, "both calls")
+                await soon(lambda: len(sink.waiting) == 2, "both calls")
                 break_connection(connection, "reset")
-            await soon(lambda: not desk.waiting, "the end of both calls")
-            assert desk.clients_gone == 1
+            await soon(lambda: not sink.waiting, "the end of both calls")
+            assert sink.clients_gone == 1
 
     assert escaped_exceptions(loop, scenario) == []
 
@@ -207,12 +208,13 @@ def test_dialled_program_that_sends_first_leaves_no_connection_behind(loop: str)
 
 
 @pytest.mark.parametrize("loop", LOOPS)
-def test_datagram_socket_works_after_send_errors(loop: str, ring: Keyring | None) -> None:
+def test_datagram_socket_works_after_send_errors(loop: str, keyring: Keyring | None) -> None:
     async def scenario() -> None:
         with socket.socket(type=socket.SOCK_DGRAM) as unused:
             unused.bind(("127.0.0.1", 0))
             closed_port = addresses.bound_address(unused)
-        async with exchanges("a", "b", rings={"a": ring, "b": ring} if ring else None) as (a, b):
+        rings = {"a": keyring, "b": keyring} if keyring else None
+        async with exchanges("a", "b", rings=rings) as (a, b):
             for address in (closed_port, Address("127.0.0.1:0")) * 3:  # ICMP error and EINVAL
                 a.datagrams.send(b.name, address, ping(a.name, 1))
                 await turns(3)

@@ -50,40 +50,40 @@ class Wire:
 
     def __init__(self, *rings: Keyring) -> None:
         self.sent: list[tuple[int, int, bytes]] = []
-        self.taken: list[tuple[int, bytes]] = []
-        self.refused: list[str] = []
+        self.accepted: list[tuple[int, bytes]] = []
+        self.rejected: list[str] = []
         self.seals: dict[int, DatagramSeal] = {}
         for number, each in enumerate(rings):
             self.boot(number, each)
 
     def boot(self, number: int, secrets: Keyring) -> None:
-        def send(data: bytes, place: SocketAddress) -> None:
-            self.carry(number, place[1], data)
+        def send(data: bytes, address: SocketAddress) -> None:
+            self.deliver(number, address[1], data)
 
         self.seals[number] = secrets.datagrams(send, f"n{number}")
 
-    def say(self, number: int, to: int, what: bytes) -> None:
-        self.carry(number, to, self.seals[number].seal(what, ("", to), f"n{to}"))
+    def send(self, number: int, to: int, payload: bytes) -> None:
+        self.deliver(number, to, self.seals[number].seal(payload, ("", to), f"n{to}"))
 
-    def carry(self, number: int, to: int, data: bytes) -> None:
+    def deliver(self, number: int, to: int, data: bytes) -> None:
         self.sent.append((number, to, data))
         assert len(self.sent) < 1_000, "the nodes exchange datagrams endlessly"
         try:
             opened = self.seals[to].open(data, ("", number))
         except SealError as error:
-            self.refused.append(error.code)
+            self.rejected.append(error.code)
             return
         if opened is not None:
-            self.taken.append((to, opened))
+            self.accepted.append((to, opened))
 
 
 def test_datagrams_arrive_exactly_once_without_a_prior_session(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     wire = Wire(secrets, secrets)
     for number in range(3):
-        wire.say(0, 1, b"there %d" % number)
-        wire.say(1, 0, b"back %d" % number)
-    assert wire.taken == [
+        wire.send(0, 1, b"there %d" % number)
+        wire.send(1, 0, b"back %d" % number)
+    assert wire.accepted == [
         (1 - n % 2, b"%s %d" % ((b"there", b"back")[n % 2], n // 2)) for n in range(6)
     ]
     assert not any(b"there" in data for _, _, data in wire.sent)
@@ -94,19 +94,19 @@ def test_replayed_datagrams_are_rejected_even_after_a_restart(tmp_path: Path) ->
     secrets = ring(tmp_path / "s", OLD)
     wire = Wire(secrets, secrets)
     for number in range(5):
-        wire.say(0, 1, b"%d" % number)
-    recorded, wire.taken = list(wire.sent), []
+        wire.send(0, 1, b"%d" % number)
+    recorded, wire.accepted = list(wire.sent), []
     for each in recorded:
-        wire.carry(*each)
-    assert not wire.taken
+        wire.deliver(*each)
+    assert not wire.accepted
     wire.boot(1, secrets)
     for each in recorded:
-        wire.carry(*each)
+        wire.deliver(*each)
     # Only the last datagram is accepted, because it is resent to a peer that has restarted.
-    assert set(wire.taken) <= {(1, b"4")}
-    wire.taken.clear()
-    wire.say(0, 1, b"to the new boot")
-    assert wire.taken == [(1, b"to the new boot")]
+    assert set(wire.accepted) <= {(1, b"4")}
+    wire.accepted.clear()
+    wire.send(0, 1, b"to the new boot")
+    assert wire.accepted == [(1, b"to the new boot")]
 
 
 def test_reflected_datagram_is_rejected(tmp_path: Path) -> None:
@@ -147,24 +147,24 @@ def test_misrouted_datagram_is_accepted_only_by_its_recipient(tmp_path: Path, se
 def test_notice_from_another_node_does_not_cause_a_duplicate(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     wire = Wire(secrets, secrets)
-    wire.say(0, 1, b"first")
+    wire.send(0, 1, b"first")
     first = wire.sent[0][2]
-    wire.say(0, 1, b"second")
+    wire.send(0, 1, b"second")
     notices: list[bytes] = []
     secrets.datagrams(lambda data, _: notices.append(data), "n2").open(first, ("", 0))
-    wire.carry(1, 0, notices[0])
-    wire.say(0, 1, b"third")
-    assert wire.taken == [(1, b"first"), (1, b"second"), (1, b"third")]
+    wire.deliver(1, 0, notices[0])
+    wire.send(0, 1, b"third")
+    assert wire.accepted == [(1, b"first"), (1, b"second"), (1, b"third")]
 
 
 def test_counter_cannot_be_changed_to_that_of_an_earlier_release(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
     wire = Wire(secrets, secrets)
-    wire.say(0, 1, b"packet")
+    wire.send(0, 1, b"packet")
     notice = bytearray(wire.sent[1][2])
     notice[DATAGRAM_OVERHEAD - TAG_BYTES - 8] ^= 0x80
-    wire.carry(1, 0, bytes(notice))
-    assert wire.refused == ["damaged"]
+    wire.deliver(1, 0, bytes(notice))
+    assert wire.rejected == ["damaged"]
 
 
 async def test_node_at_the_address_of_another_receives_only_packets_for_any_member(
@@ -213,15 +213,15 @@ def test_node_with_the_old_secret_is_accepted_while_that_secret_is_listed(
 ) -> None:
     here, asleep = tmp_path / "here", tmp_path / "asleep"
     wire = Wire(ring(here, NEW, OLD), ring(asleep, OLD))
-    wire.say(0, 1, b"good morning")
-    wire.say(1, 0, b"hello")
-    wire.say(0, 1, b"how are you")
-    assert wire.taken == [(1, b"good morning"), (0, b"hello"), (1, b"how are you")]
+    wire.send(0, 1, b"good morning")
+    wire.send(1, 0, b"hello")
+    wire.send(0, 1, b"how are you")
+    assert wire.accepted == [(1, b"good morning"), (0, b"hello"), (1, b"how are you")]
     wire.boot(0, ring(here, NEW))
-    wire.say(0, 1, b"the old one is gone")
-    wire.say(1, 0, b"hello?")
-    assert len(wire.taken) == 3
-    assert "other-secret" in wire.refused
+    wire.send(0, 1, b"the old one is gone")
+    wire.send(1, 0, b"hello?")
+    assert len(wire.accepted) == 3
+    assert "other-secret" in wire.rejected
 
 
 def test_secret_file_is_reloaded_unless_it_is_invalid(
@@ -254,15 +254,15 @@ def test_invalid_secret_file_error_explains_how_to_generate_a_secret(
 
 
 def linked(
-    dialler: Keyring, called: Keyring
+    dialler: Keyring, acceptor: Keyring
 ) -> tuple[LinkSeal, LinkSeal, list[bytes], list[bytes]]:
-    there: list[bytes] = []
-    back: list[bytes] = []
-    a = dialler.link(there.append, dialled=True)
-    b = called.link(back.append, dialled=False)
+    outgoing: list[bytes] = []
+    incoming: list[bytes] = []
+    a = dialler.link(outgoing.append, dialled=True)
+    b = acceptor.link(incoming.append, dialled=False)
     a.begin()
     b.begin()
-    return a, b, there, back
+    return a, b, outgoing, incoming
 
 
 def pieces(data: bytes, size: int) -> Iterable[bytes]:
@@ -271,11 +271,11 @@ def pieces(data: bytes, size: int) -> Iterable[bytes]:
 
 @pytest.mark.parametrize("size", [1, 7, 100_000_000])
 def test_stream_round_trips_in_any_chunk_size(tmp_path: Path, size: int) -> None:
-    a, b, there, back = linked(ring(tmp_path / "a", NEW, OLD), ring(tmp_path / "b", OLD))
-    for piece in pieces(there[0], size):
+    a, b, outgoing, incoming = linked(ring(tmp_path / "a", NEW, OLD), ring(tmp_path / "b", OLD))
+    for piece in pieces(outgoing[0], size):
         assert not b.open(piece)
     assert b.ready
-    for piece in pieces(back[0], size):
+    for piece in pieces(incoming[0], size):
         assert not a.open(piece)
     assert a.ready
     long = os.urandom(2 * RECORD_BYTES_MAX + 1 if size > 7 else 99)
@@ -287,15 +287,15 @@ def test_stream_round_trips_in_any_chunk_size(tmp_path: Path, size: int) -> None
 
 def test_recorded_connection_cannot_be_replayed(tmp_path: Path) -> None:
     secrets = ring(tmp_path / "s", OLD)
-    a, b, there, back = linked(secrets, secrets)
-    b.open(there[0])
-    a.open(back[0])
+    a, b, outgoing, incoming = linked(secrets, secrets)
+    b.open(outgoing[0])
+    a.open(incoming[0])
     recorded = a.seal(b"write this")
     assert b.open(recorded) == b"write this"
     with pytest.raises(SealError):
         b.open(recorded)
-    again = secrets.link(back.append, dialled=False)
-    again.open(there[0])
+    again = secrets.link(incoming.append, dialled=False)
+    again.open(outgoing[0])
     with pytest.raises(SealError):
         again.open(recorded)
 
@@ -330,14 +330,14 @@ async def test_nodes_with_a_different_secret_are_rejected_with_a_reason(
         await soon(lambda: sorted(n2.numbers) == [1, 2])
         n2.send(n1, 3)
         await soon(lambda: n1.numbers == [3])
-        for stranger in (n3, n4):
-            before = len(n1.rejections), len(stranger.rejections)
-            stranger.send(n1, 4)
-            stranger.send_datagram(n1, 5)
-            n1.send(stranger, 6)
-            n1.send_datagram(stranger, 7)
-            await soon(lambda s=stranger, b=before: len(n1.rejections) >= b[0] + 2 and len(s.rejections) >= b[1] + 2)  # fmt: skip
-            assert {reason for reason, _ in n1.rejections + stranger.rejections} == {"secret"}
+        for outsider in (n3, n4):
+            before = len(n1.rejections), len(outsider.rejections)
+            outsider.send(n1, 4)
+            outsider.send_datagram(n1, 5)
+            n1.send(outsider, 6)
+            n1.send_datagram(outsider, 7)
+            await soon(lambda s=outsider, b=before: len(n1.rejections) >= b[0] + 2 and len(s.rejections) >= b[1] + 2)  # fmt: skip
+            assert {reason for reason, _ in n1.rejections + outsider.rejections} == {"secret"}
         assert n1.numbers == [3]
         assert not n3.packets
         assert not n4.packets
@@ -361,7 +361,7 @@ async def test_client_is_disconnected_when_its_secret_is_removed(tmp_path: Path)
         node.reader = reader
         client = PeerClient(node.address, cluster="test", ring=ring(tmp_path / "client", OLD))
         asking = asyncio.ensure_future(client.get(b"k"))
-        await soon(lambda: node.chunks)
+        await soon(lambda: node.client_streams)
         ring(tmp_path / "node", NEW)
         assert secrets.refresh()
         node.links.close_revoked()

@@ -244,7 +244,7 @@ async def test_message_to_an_invalid_address_is_dropped() -> None:
 
 
 async def test_peer_dialled_at_a_different_address_has_one_link() -> None:
-    """This happens behind a service address or a router."""
+    """The dialled address differs from the advertised one behind a load balancer or NAT."""
     async with exchanges("n1", "n2") as (a, b):
         known = Address("192.0.2.7:7400")
         b.links.readdress(known)
@@ -289,14 +289,14 @@ def test_both_ports_have_the_same_number() -> None:
 
 
 @pytest.fixture
-def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+def short_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shorten the response deadlines to hundredths of a second."""
     monkeypatch.setattr("cluster.runtime.network.monitor.KEEPALIVE_INTERVAL_S", 0.02)
     monkeypatch.setattr("cluster.runtime.network.monitor.RESPONSE_TIMEOUT_US", 200_000)
 
 
 class SilentPeer:
-    """A peer on a real socket that sends one hello on each link and nothing else."""
+    """A peer on a real socket that sends one `Hello` on each connection and nothing else."""
 
     def __init__(self, *, answers: bool) -> None:
         self.links = 0
@@ -322,7 +322,7 @@ class SilentPeer:
         self._server.close()
 
 
-@pytest.mark.usefixtures("impatient")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_unresponsive_link_is_closed_and_reconnected() -> None:
     async with SilentPeer(answers=True) as peer, exchanges("n1") as (a,):
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
@@ -333,7 +333,7 @@ async def test_unresponsive_link_is_closed_and_reconnected() -> None:
         assert a.lost[0] == (peer.address, "timeout")
 
 
-@pytest.mark.usefixtures("impatient")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_peer_without_keepalive_support_keeps_its_link() -> None:
     async with SilentPeer(answers=False) as peer, exchanges("n1") as (a,):
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
@@ -342,7 +342,7 @@ async def test_peer_without_keepalive_support_keeps_its_link() -> None:
         assert (peer.links, a.lost) == (1, [])
 
 
-@pytest.mark.usefixtures("impatient")
+@pytest.mark.usefixtures("short_deadlines")
 async def test_receive_only_peer_keeps_the_link_alive() -> None:
     async with exchanges("n1", "n2") as (a, b):
         for number in range(20):

@@ -20,7 +20,7 @@ INSIDE, WINDOW = Address("10.0.0.2:7400"), Address("10.0.0.2:7500")
 
 
 @pytest.mark.parametrize(
-    ("gossip", "window", "advertise", "advertise_window", "told"),
+    ("gossip", "http_address", "advertise", "advertise_http", "expected"),
     [
         (INSIDE, WINDOW, "", "", ("10.0.0.2:7400", "10.0.0.2:7500")),
         (ANY4, ANY6, "n1.example:0", "", ("n1.example:7400", "n1.example:7500")),
@@ -31,10 +31,14 @@ INSIDE, WINDOW = Address("10.0.0.2:7400"), Address("10.0.0.2:7500")
     ],
 )
 def test_advertised_addresses_follow_the_options(
-    gossip: Address, window: Address, advertise: str, advertise_window: str, told: tuple[str, str]
+    gossip: Address,
+    http_address: Address,
+    advertise: str,
+    advertise_http: str,
+    expected: tuple[str, str],
 ) -> None:
-    found = advertised_names(gossip, window, advertise, advertise_window, ())
-    assert (found.gossip, found.window) == told
+    found = advertised_names(gossip, http_address, advertise, advertise_http, ())
+    assert (found.gossip, found.http_address) == expected
 
 
 class NameService:

@@ -37,14 +37,14 @@ def put(key: bytes, value: bytes = b"v", partition: int = 3) -> PutRecord:
 
 
 class Disk:
-    """A store and what it reported."""
+    """A store, with a record of its callbacks."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.store = Store(path, "n1", "test", 64)
         self.persisted: list[int] = []
         self.refused: list[tuple[int, str]] = []
-        self.rotted: list[tuple[str, int, int]] = []
+        self.corruptions: list[tuple[str, int, int]] = []
 
     def start(self, later: Later | None = None) -> None:
         wake = asyncio.get_running_loop().call_soon_threadsafe
@@ -53,12 +53,12 @@ class Disk:
             wake,
             self.persisted.append,
             lambda t, why: self.refused.append((t, why)),
-            lambda kind, partition, count: self.rotted.append((kind, partition, count)),
+            lambda kind, partition, count: self.corruptions.append((kind, partition, count)),
             later,
         )
 
     async def write(self, token: int, *writes: DiskWrite) -> None:
-        """Persist and wait until it is on disk."""
+        """Persist writes, and wait until they are durable."""
         self.store.persist(token, writes)
         await soon(lambda: token in self.persisted, f"token {token}")
 
@@ -68,7 +68,7 @@ class Disk:
 
 
 @contextmanager
-def no_room(disk: Disk) -> Iterator[None]:
+def limit_file_size(disk: Disk) -> Iterator[None]:
     """Limit the file size to slightly more than the store's current size."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     size = (disk.path / "data.mdb").stat().st_size
@@ -262,7 +262,7 @@ async def test_failed_write_is_rolled_back_and_later_writes_succeed(
 async def test_full_disk_rejects_writes_and_recovers(disk: Disk) -> None:
     disk.start()
     await disk.write(1, put(b"k", b"old"))
-    with no_room(disk):
+    with limit_file_size(disk):
         disk.store.persist(2, (put(b"big", b"x" * 900_000),))
         await soon(lambda: disk.refused)
     assert disk.store.load(3, b"big") is None
@@ -281,7 +281,7 @@ async def test_disk_stays_full_until_it_has_space_even_if_small_writes_succeed(
         raise OSError(5, "Input/output error")
 
     monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: space[0])
-    assert disk.store.last_error == "", "nothing was refused yet"
+    assert disk.store.last_error == "", "no write has failed yet"
     monkeypatch.setattr(Store, "_write", full)
     disk.store.persist(1, (put(b"k"),))
     await soon(lambda: disk.refused)
@@ -308,7 +308,7 @@ async def test_writes_are_rejected_while_the_directory_is_missing(
     assert disk.refused == [(2, disk.store.last_error)]
     disk.path.mkdir()
     (disk.path / "data.mdb").write_bytes(b"another file")
-    assert disk.store.last_error, "another disk is mounted there"
+    assert disk.store.last_error, "a different data file is at the path"
     (disk.path / "data.mdb").unlink()
     disk.path.rmdir()
     away.rename(disk.path)
@@ -323,7 +323,7 @@ async def test_failed_disk_is_probed_again_without_new_writes(
 ) -> None:
     disk.start()
     await disk.write(1, put(b"k", b"old"))
-    with no_room(disk):
+    with limit_file_size(disk):
         disk.store.persist(2, (put(b"big", b"x" * 900_000),))
         await soon(lambda: disk.refused)
         assert not can_file_grow(disk.path / "data.mdb", 900_000)
@@ -340,7 +340,7 @@ async def test_disk_error_clears_after_an_equally_large_write_or_a_quiet_period(
     await disk.write(1, put(b"k", b"old"))
 
     async def refuse(token: int) -> None:
-        with no_room(disk):
+        with limit_file_size(disk):
             disk.store.persist(token, (put(b"big", b"x" * 900_000),))
             await soon(lambda: any(lost == token for lost, _ in disk.refused))
 
@@ -566,7 +566,7 @@ async def test_corrupt_record_reads_as_absent_is_reported_once_and_can_be_rewrit
     disk.start()
     assert disk.store.load(3, b"b") is None
     assert {key for key, _ in disk.store.scan(3, b"", 10_000)} == {b"a", b"c"}
-    assert disk.rotted == [("record", 3, 1)]
+    assert disk.corruptions == [("record", 3, 1)]
     await disk.write(2, put(b"b", b"healed"))
     assert disk.store.load(3, b"b") == record(b"healed")
     assert disk.store.keys(3) == 3
@@ -629,7 +629,7 @@ async def test_corrupt_hints_and_metadata_are_skipped(disk: Disk) -> None:
     disk.store = Store(disk.path, "n1", "test", 64)
     disk.start()
     assert list(disk.store.hints()) == [(n2, 3, b"whole", 5)]
-    assert disk.rotted == [("hint", -1, 1)]
+    assert disk.corruptions == [("hint", -1, 1)]
     assert disk.store.meta("memory") == b""
     assert disk.store.meta("other") is None
 
