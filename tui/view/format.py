@@ -169,8 +169,12 @@ def share_of_keys(ring: RingTable, partitions: int) -> str:
         return f"{partitions} of {ring.partitions} partitions"
     if partitions == ring.partitions:
         return "all slots"
-    percent = partitions * 100 // ring.partitions
-    return f"{max(percent, 1) if partitions else 0}% of the slots"
+    return f"{slot_percent(ring, partitions)}% of the slots"
+
+
+def slot_percent(ring: RingTable, partitions: int) -> int:
+    """Return the share of some partitions in percent. It is 0 or 100 only if that is exact."""
+    return max(partitions * 100 // ring.partitions, min(partitions, 1))
 
 
 # --- Names -----------------------------------------------------------------------------------------

@@ -175,11 +175,10 @@ def _definition(term: str, scene: Scene, width: int, rows: int) -> list[str]:
     """Return a term's glossary definition as wrapped lines. If the definition needs more than
     `rows` rows, only its first sentence is returned.
     """
-    text = "".join(meaning(w.explanation, scene) for w in explained_words(term, "compare"))
-    lines = wrap(text, max(1, width))
+    entries = [word.explanation for word in explained_words(term, "compare")]
+    lines = wrap("".join(meaning(entry, scene) for entry in entries), max(1, width))
     if len(lines) > rows:
-        first = f"{text.partition('. ')[0].rstrip('.')}."
-        return wrap(first, max(2, width), max_lines=max(1, rows), placeholder="…")
+        return wrap(entries[0].means, max(2, width), max_lines=max(1, rows), placeholder="…")
     return lines
 
 

@@ -38,6 +38,8 @@ class Explanation(Struct, frozen=True):
     """The meaning where partitions have masters, as in Redis. Empty if `foreign` applies."""
     figure: ReportedFigure | None = None
     """The figure that the entry describes. If the cluster doesn't report it, the explanation says so."""
+    more: str = ""
+    """A sentence that follows `means`, and that a small panel omits."""
 
 
 def explain(found: Explanation, scene: Scene) -> str:
@@ -51,12 +53,12 @@ def meaning(found: Explanation, scene: Scene) -> str:
     """Return the definition of a glossary entry. The wording depends on the kind of cluster that is
     being shown.
     """
-    engine = engine_info(scene.view)
+    engine, usual = engine_info(scene.view), f"{found.means} {found.more}".rstrip()
     if engine is None:
-        return found.means
+        return usual
     ring = common_ring(scene.view.nodes, scene.now)
     said = found.led if ring is not None and ring.led and found.led else found.foreign
-    return (said or found.means).replace("{}", engine.engine)
+    return (said or usual).replace("{}", engine.engine)
 
 
 E = Explanation

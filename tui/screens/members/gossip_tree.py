@@ -115,10 +115,13 @@ def measured_time(scene: Scene, us: int) -> str:
     """Format a duration. For a polled system, a duration shorter than the poll interval is shown as
     "< interval".
     """
+    precision = _precision_us(scene)
+    return f"< {duration(precision)}" if precision and us < precision else latency(us)
+
+
+def _precision_us(scene: Scene) -> int:
     engine = engine_info(scene.view)
-    if engine is not None and us < engine.every_us:
-        return f"< {duration(engine.every_us)}"
-    return latency(us)
+    return engine.every_us if engine is not None else 0
 
 
 def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_forecast: bool) -> None:
@@ -223,8 +226,9 @@ def _paint_branch(
     """Draw one node of the gossip tree. If the box is two rows high, the upper row contains only
     the tree's connecting lines.
     """
-    delay = measured_time(scene, branch.belief.since - start)
-    frame.right(box.x + _TIME_WIDTH, box.y, "" if delay.startswith("<") else f"+{delay}", "muted")
+    delay = branch.belief.since - start
+    if max(0, delay) >= _precision_us(scene):
+        frame.right(box.x + _TIME_WIDTH, box.y, f"+{latency(delay)}", "muted")
     x = box.x + _TIME_WIDTH + 1
     room = box.right - x - text_width(label) - 2
     prefix = branch.prefix[max(0, len(branch.prefix) - room) :]

@@ -540,7 +540,7 @@ def _fitting(fact: Fact, about: NodeId, room: int) -> str:
     """Return the longest form of a step's label that fits in `room` columns."""
     full_label = step_label(fact)
     kind = fact.payload.kind if isinstance(fact.payload, MessageReceived) else ""
-    for label in (full_label, full_label.removeprefix(f"{about} "), _SHORTER.get(kind, full_label)):
+    for label in (full_label, step_label(fact, about), _SHORTER.get(kind, full_label)):
         if len(label) <= room:
             return label
     return fit(full_label, room) if room >= WORD_LEAST else ""

@@ -20,7 +20,7 @@ from tui.screens.messages.sequence_panel import idle_nodes
 from tui.screens.panels.cluster_picture import paint_ring_panel
 from tui.screens.panels.wrapping import wrap
 from tui.status.stories.sequence import SequenceDiagram, sequence_of
-from tui.status.stories.story import Story, summarize_story, title
+from tui.status.stories.story import Story, summary_sentences, title
 from tui.status.stories.story_list import YOURS, StoryEntry, entry_id, story_entries
 from tui.status.stories.story_playback import in_split
 from tui.status.stories.story_selection import STORY_TARGET, selected_row
@@ -137,22 +137,21 @@ def _paint_explanation(
     selected: int | None,
 ) -> None:
     if selected is None:
-        heading, text = "Summary", summarize_story(story).text
+        heading, sentences = "Summary", summary_sentences(story)
     else:
         row = diagram.rows[selected]
-        heading, text = f"Step {selected + 1}: {row.topic}", row.explanation
+        heading, sentences = f"Step {selected + 1}: {row.topic}", [*row.explanation]
     border = "border" if selected is None else "accent"
     offer = ["↓ explains each step"] if selected is None and scene.takes_keys else []
     content = paint_panel(frame, box, heading, status=offer, status_role="accent", border=border)
-    for y, line in enumerate(_whole_sentences(text, content), start=content.y):
+    for y, line in enumerate(_whole_sentences(sentences, content), start=content.y):
         frame.text(content.x, y, line)
 
 
-def _whole_sentences(text: str, box: Box) -> list[str]:
-    """Wrap a text, and leave out its last sentences until it fits."""
+def _whole_sentences(sentences: list[str], box: Box) -> list[str]:
+    """Wrap as many of the first sentences as fit, and at least one."""
     if box.width < 10 or box.height < 1:
         return []
-    sentences = text.removesuffix(".").split(". ")
-    while len(sentences) > 1 and len(wrap(". ".join(sentences) + ".", box.width)) > box.height:
-        sentences.pop()
-    return wrap(". ".join(sentences) + ".", box.width, max_lines=box.height, placeholder="…")
+    while len(sentences) > 1 and len(wrap(" ".join(sentences), box.width)) > box.height:
+        sentences = sentences[:-1]
+    return wrap(" ".join(sentences), box.width, max_lines=box.height, placeholder="…")

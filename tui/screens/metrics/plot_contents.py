@@ -190,11 +190,13 @@ def _convergence(scene: Scene, columns: int, _place: int) -> PlotPane:
     end = metrics.changes_edge(scene.now, span, columns)
     rows = metrics.slots(changes, end, span, columns)
     roles = (("converged", "good"), ("spreading", "warn"))
+    unnamed = [replace(change, text="") for change in changes]
     return PlotPane(
         title="Convergence",
         said="time per membership change",
         brief=metrics.changes_text(changes),
-        shortest=metrics.changes_text([replace(change, text="") for change in changes]),
+        shortest=metrics.changes_text(unnamed),
+        minimal=metrics.changes_text(unnamed, median=False),
         lines=tuple(
             PlotLine(word, tuple(row), role) for (word, role), row in zip(roles, rows, strict=True)
         ),

@@ -236,6 +236,8 @@ class PlotPane(Struct, frozen=True):
     """A shorter form of `brief` for narrow terminals. Empty if there is none."""
     note: str = ""
     """Text for the bottom border."""
+    minimal: str = ""
+    """A shorter form of `shortest` for the list of charts. Empty if there is none."""
 
     @property
     def has_values(self) -> bool:

@@ -142,9 +142,7 @@ def _heights(chart: PlotPane, width: int) -> list[float | None]:
 def _figures(chart: PlotPane, width: int) -> str:
     if not chart.has_values:
         return first_fitting((chart.empty, "no data"), width)
-    return first_fitting(
-        (chart.brief, chart.shortest, chart.shortest.partition(", median")[0]), width
-    )
+    return first_fitting((chart.brief, chart.shortest, chart.minimal or chart.shortest), width)
 
 
 def _paint_name(frame: Frame, scene: Scene, x: int, y: int, title: str, *, selected: bool) -> int:

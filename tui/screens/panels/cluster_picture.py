@@ -45,7 +45,7 @@ from tui.status.state.placement import (
     slot_range,
 )
 from tui.status.state.system import engine_info
-from tui.view.format import counted, share_of_keys, short_number
+from tui.view.format import counted, share_of_keys, short_number, slot_percent
 from tui.view.model import Memo
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
@@ -297,8 +297,8 @@ def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> tuple[lis
     else:
         return [f"{glyphs.yes} all replicas up", f"{glyphs.yes} all up"], "good"
     if ring.slots:
-        share = share_of_keys(ring, count)
-        return [f"{symbol} {share} {word}", f"{symbol} {share.split()[0]} {word}"], role
+        short = "all" if count == ring.partitions else f"{slot_percent(ring, count)}%"
+        return [f"{symbol} {share} {word}" for share in (share_of_keys(ring, count), short)], role
     return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
 
 

@@ -14,6 +14,8 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.analysis.incident_stages import Incident, IncidentStage
 from cluster.membership.members import MemberState, NodeId
 from cluster.observed import NodeRecovery, RecoveryStage
@@ -286,7 +288,7 @@ def _measured_figure(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...
         return (amount or MANUAL, "manual"), ROLES[stage.state]
     variants = (f"{took}, {amount}" if took and amount else "", took, amount)
     if stage.state == "running":
-        variants = (amount, amount.removesuffix(f" {stage.unit}"), took)
+        variants = (amount, stage_progress(replace(stage, unit="")), took)
     return tuple(filter(None, variants)), "warn" if stage.state == "running" else "muted"
 
 

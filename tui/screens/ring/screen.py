@@ -32,7 +32,7 @@ from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.ring.replica_shares import paint_shares_panel
 from tui.status.state.observed import shown_ring
 from tui.status.state.placement import Location, locate_partition
-from tui.view.format import share_of_keys
+from tui.view.format import slot_percent
 
 _TWO_COLUMNS: Final = 72
 """Width from which the key lookup fits beside the picture."""
@@ -124,8 +124,7 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, summary: ClusterSummary)
     for y, entry in zip(range(box.y, box.bottom), summary.entries, strict=False):
         count, unit = f"{entry.partitions:>{len(str(ring.partitions))}}", "partitions"
         if ring.slots:
-            share = share_of_keys(ring, entry.partitions).split()[0].replace("all", "100%")
-            count, unit = f"{share:>4}", "of slots"
+            count, unit = f"{slot_percent(ring, entry.partitions):>3}%", "of slots"
         x = frame.text(box.x, y, *swatch(entry.arc, scene.glyphs)) + 1
         x = frame.text(x, y, count, "title" if entry.partitions else "faint", bold=True) + 1
         variants = [f"{unit} {entry.long}", entry.long, entry.short]

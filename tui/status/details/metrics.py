@@ -117,7 +117,8 @@ def slots(found: list[Change], end: int, span_us: int, columns: int) -> list[lis
     return [completed, spreading]
 
 
-def changes_text(found: list[Change]) -> str:
+def changes_text(found: list[Change], *, median: bool = True) -> str:
+    """Summarize how long membership changes took to spread."""
     if not found:
         return ""
     times = sorted(change.took_us for change in found)
@@ -127,7 +128,7 @@ def changes_text(found: list[Change]) -> str:
         return f"still spreading after {duration(worst.took_us)}{description}"
     summary = f"{counted(len(found), 'change')}, worst {duration(worst.took_us)}"
     description = f" ({worst.text})" if worst.text else ""
-    return f"{summary}{description}, median {duration(times[len(times) // 2])}"
+    return f"{summary}{description}" + f", median {duration(times[len(times) // 2])}" * median
 
 
 # --- theoretical gossip convergence ---------------------------------------------------------------

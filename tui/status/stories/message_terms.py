@@ -10,16 +10,16 @@ class MessageTerms(NamedTuple):
     """Variants of the arrow's label, longest first."""
     topic: str
     """The standard name of the mechanism that sends the message."""
-    explanation: str
+    explanation: tuple[str, ...]
     """Sentences with the fields `source` and `target`. The first one must be useful alone."""
     reply: bool = False
 
 
-def _request(labels: str, topic: str, explanation: str) -> MessageTerms:
+def _request(labels: str, topic: str, *explanation: str) -> MessageTerms:
     return MessageTerms(tuple(labels.split("|")), topic, explanation)
 
 
-def _reply(labels: str, topic: str, explanation: str) -> MessageTerms:
+def _reply(labels: str, topic: str, *explanation: str) -> MessageTerms:
     return MessageTerms(tuple(labels.split("|")), topic, explanation, reply=True)
 
 
@@ -27,7 +27,7 @@ def _reply(labels: str, topic: str, explanation: str) -> MessageTerms:
 _TERMS: Final[dict[str, MessageTerms]] = {
     "forward": _request(
         "forward to a replica|forward|fwd", "Forwarding",
-        "{source} forwards the write to {target}, which coordinates it. A replica must assign the new version, "
+        "{source} forwards the write to {target}, which coordinates it.", "A replica must assign the new version, "
         "so a client can use any node without knowing the ring."),
     "forwarded": _reply(
         "result|res", "Forwarding", "The coordinator {source} returns the result to the entry point {target}."),
@@ -37,37 +37,37 @@ _TERMS: Final[dict[str, MessageTerms]] = {
     "relayed": _reply("result|res", "Forwarding", "{source} returns the result to the entry point {target}."),
     "replicawrite": _request(
         "write", "Replication",
-        "{source} sends the new version to {target}. {target} writes it to disk before it acknowledges the write."),
+        "{source} sends the new version to {target}.", "{target} writes it to disk before it acknowledges the write."),
     "replicawritten": _reply(
         "ack", "Acknowledgement",
-        "{source} acknowledges the write to {target}. The coordinator counts acknowledgements until it has a quorum."),
+        "{source} acknowledges the write to {target}.", "The coordinator counts acknowledgements until it has a quorum."),
     "accept": _request("replicate|write", "Replication", "The master {source} sends the write to {target}."),
     "accepted": _reply("ack", "Acknowledgement", "{source} acknowledges the write to the master {target}."),
     "replicaread": _request(
         "read", "Quorum read",
-        "{source} requests the version that {target} stores. Comparing several replicas reveals a stale one."),
+        "{source} requests the version that {target} stores.", "Comparing several replicas reveals a stale one."),
     "replicavalue": _reply(
         "value|val", "Quorum read",
-        "{source} returns its version to {target}. The coordinator keeps the newest version, or all concurrent ones."),
+        "{source} returns its version to {target}.", "The coordinator keeps the newest version, or all concurrent ones."),
     "ping": _request(
         "ping", "Probe",
-        "{source} probes {target} to check that it is alive. Every node probes the other members in turn."),
+        "{source} probes {target} to check that it is alive.", "Every node probes the other members in turn."),
     "ack": _reply("ack", "Probe", "{source} responds to the probe from {target}."),
     "pingreq": _request(
         "ping-req|req", "Indirect probe",
-        "{source} asks {target} to probe the silent node, because only one link might be broken. "
-        "One response clears the node. This is how SWIM reduces false alarms."),
+        "{source} asks {target} to probe the silent node, because only one link might be broken.",
+        "One response clears the node.", "This is how SWIM reduces false alarms."),
     "nack": _reply("nack", "Indirect probe", "{source} reports to {target} that its probe also got no response."),
     "gossip": _request(
         "gossip|news", "Gossip",
-        "{source} sends recent membership changes to {target}. Each node passes them on to a few random peers."),
+        "{source} sends recent membership changes to {target}.", "Each node passes them on to a few random peers."),
     "pushpull": _request(
         "member list|members|list", "Push-pull",
-        "{source} sends its whole member list to {target}. This exchange repairs any change that gossip missed."),
+        "{source} sends its whole member list to {target}.", "This exchange repairs any change that gossip missed."),
     "hello": _request("hello", "Joining", "{source} introduces itself to {target}."),
     "treeroots": _request(
         "Merkle roots|roots", "Anti-entropy",
-        "{source} sends Merkle tree roots to {target}. Equal roots prove that two replicas are equal."),
+        "{source} sends Merkle tree roots to {target}.", "Equal roots prove that two replicas are equal."),
     "treeleaves": _reply(
         "differing leaves|leaves|diff", "Anti-entropy",
         "{source} returns the leaves of the Merkle trees that differ, if any do."),
@@ -92,5 +92,5 @@ def message_terms(kind: str) -> MessageTerms:
     kind is labelled with its own name.
     """
     return _TERMS.get(kind) or MessageTerms(
-        (kind, kind[:4]), "Message", "{source} sends a message to {target}."
+        (kind, kind[:4]), "Message", ("{source} sends a message to {target}.",)
     )

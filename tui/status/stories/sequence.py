@@ -56,7 +56,8 @@ class SequenceRow(Struct, frozen=True):
     """Variants of the label, longest first."""
     role: str
     topic: str
-    explanation: str
+    explanation: tuple[str, ...]
+    """Sentences, most important first. A small panel omits the last ones."""
     lost: bool = False
 
     @property
@@ -110,10 +111,14 @@ def operation_labels(kind: str, key: str) -> tuple[str, ...]:
 
 def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
     terms = message_terms(arrow.kind)
-    explanation = terms.explanation.format(source=fact.node, target=arrow.to)
+    explanation = tuple(
+        each.format(source=fact.node, target=arrow.to) for each in terms.explanation
+    )
     if arrow.lost:
-        first = explanation.partition(". ")[0].removesuffix(".")
-        explanation = f"{first}. {arrow.to} never reported its arrival, so it is presumed lost."
+        explanation = (
+            explanation[0],
+            f"{arrow.to} never reported its arrival, so it is presumed lost.",
+        )
     role = FAMILY_ROLES[family_of(arrow.kind)]
     if terms.reply and role == "accent":
         role = "good"
@@ -127,7 +132,7 @@ def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
 
 
 def _annotation_row(
-    fact: Fact, shape: RowShape, labels: tuple[str, ...], role: str, topic: str, explanation: str
+    fact: Fact, shape: RowShape, labels: tuple[str, ...], role: str, topic: str, *explanation: str
 ) -> SequenceRow:
     return SequenceRow(fact, shape, fact.node, fact.node, labels, role, topic, explanation)
 
@@ -195,16 +200,16 @@ class _Operation:
 
     def _request(self, fact: Fact, request: OperationStarted) -> SequenceRow:
         labels = operation_labels(request.kind, request.key)
-        placement = ""
+        placement: tuple[str, ...] = ()
         if self._architecture == "masterless" and request.owners:
             placement = (
-                f" The key hashes to partition {request.partition},"
-                f" which is stored on {joined(request.owners)}."
+                f"The key hashes to partition {request.partition},"
+                f" which is stored on {joined(request.owners)}.",
             )
         if not self._has_client:
             text = f"{fact.node} receives a forwarded {request.kind} whose start was not traced."
-            return _annotation_row(fact, "note", labels, "muted", "Request", text + placement)
-        text = f"A client sends {labels[0]} to {fact.node}.{placement}"
+            return _annotation_row(fact, "note", labels, "muted", "Request", text, *placement)
+        text = f"A client sends {labels[0]} to {fact.node}.", *placement
         return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
 
     def _message(self, fact: Fact, arrow: Arrow, *, decided: bool) -> SequenceRow:
@@ -212,8 +217,8 @@ class _Operation:
         if arrow.kind == "replicawrite" and arrow.to in self._hints:
             absent = self._hints[arrow.to]
             text = (
-                f"Replica {absent} is unavailable, so {fact.node} writes to the fallback {arrow.to}."
-                f" {arrow.to} stores the write as a hint and delivers it when {absent} returns."
+                f"Replica {absent} is unavailable, so {fact.node} writes to the fallback {arrow.to}.",
+                f"{arrow.to} stores the write as a hint and delivers it when {absent} returns.",
             )
             labels = (f"write, as a hint for {absent}", f"hint for {absent}", "hint")
             return replace(
@@ -223,15 +228,18 @@ class _Operation:
             return replace(row, labels=(self._result.outcome, "res"), role=_role_of(self._result))
         no_value = self._result is not None and self._result.outcome == "absent"
         if arrow.kind == "replicavalue" and no_value and not arrow.lost:
-            text = f"{fact.node} responds to {arrow.to}. The read finds no value for the key."
+            text = (
+                f"{fact.node} responds to {arrow.to}.",
+                "The read finds no value for the key.",
+            )
             return replace(row, labels=("key absent", "absent", "none"), explanation=text)
         if arrow.kind == "replicawritten":
             if fact.node in self._hints:
                 row = replace(row, labels=("hint stored", "ack"))
             if decided and not arrow.lost:
                 text = (
-                    f"{fact.node} acknowledges the write after {arrow.to} has responded."
-                    " The client did not have to wait for this node."
+                    f"{fact.node} acknowledges the write after {arrow.to} has responded.",
+                    "The client did not have to wait for this node.",
                 )
                 return replace(row, role="muted", explanation=text)
         return row
@@ -240,32 +248,41 @@ class _Operation:
         count, nodes = len(result.replicas), joined(result.replicas)
         if _role_of(result) == "bad":
             text = (
-                f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”."
-                f" {counted(count, 'node')} confirmed it within {latency(result.took_us)}."
+                f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”.",
+                f"{counted(count, 'node')} confirmed it within {latency(result.took_us)}.",
             )
             labels = (f"✕ {result.outcome}", "✕ failed")
-            return _annotation_row(fact, "decision", labels, "bad", "Failure", text)
+            return _annotation_row(fact, "decision", labels, "bad", "Failure", *text)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
-        text = f"{nodes or fact.node} {verb}, so {fact.node} reports success."
+        text = (f"{nodes or fact.node} {verb}, so {fact.node} reports success.",)
         senders = {step.fact.node for step in self._story.steps}
         if not senders.issuperset(result.replicas):
-            text += " Some messages to the replicas were not traced."
+            text += ("Some messages to the replicas were not traced.",)
         if self._architecture != "masterless":
             word = "read" if result.kind == "get" else "committed"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
-            return _annotation_row(fact, "decision", labels, "good", "Decision of the master", text)
+            return _annotation_row(
+                fact, "decision", labels, "good", "Decision of the master", *text
+            )
         if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
-            text += " Every replica responded. The other nodes were queried in case they store a hint for the key."
+            text += (
+                "Every replica responded.",
+                "The other nodes were queried in case they store a hint for the key.",
+            )
             labels = (f"✓ all {counted(result.primaries, 'replica')} read", "✓ quorum")
-            return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
+            return _annotation_row(fact, "decision", labels, "good", "Quorum", *text)
         if result.primaries < count:
-            text += " A fallback counts in place of an unavailable replica, so a read might miss the newest write."
+            text += (
+                "A fallback counts in place of an unavailable replica, so a read might miss the newest write.",
+            )
             labels = (f"◇ sloppy quorum: {count}", "◇ quorum")
-            return _annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", text)
+            return _annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
         if fact.node in result.replicas:
-            text += " The coordinator's own replica counts towards the quorum and needs no message."
+            text += (
+                "The coordinator's own replica counts towards the quorum and needs no message.",
+            )
         labels = (f"✓ quorum: {count} of {max(count, len(self._owners))}", "✓ quorum")
-        return _annotation_row(fact, "decision", labels, "good", "Quorum", text)
+        return _annotation_row(fact, "decision", labels, "good", "Quorum", *text)
 
     def _untraced_replicas(self, fact: Fact, result: OperationFinished) -> Iterator[SequenceRow]:
         """Yield a diagram note about replicas that are missing from the trace. These are replicas
@@ -277,28 +294,28 @@ class _Operation:
         if self._architecture == "masterless" or not missing:
             return
         text = (
-            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}."
-            f" The messages between {fact.node} and {joined(missing)} were not traced."
+            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}.",
+            f"The messages between {fact.node} and {joined(missing)} were not traced.",
         )
         # A worker of the architecture `primary` stores the only copy of a key.
         replicated = self._architecture != "primary" and result.kind != "get"
         subject = "replication" if replicated else f"request to {joined(missing, 2)}"
         labels = (f"{subject} not traced", "not traced")
-        yield _annotation_row(fact, "note", labels, "muted", "Untraced messages", text)
+        yield _annotation_row(fact, "note", labels, "muted", "Untraced messages", *text)
 
     def _untraced(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         text = (
-            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}."
-            f" The messages of {self._coordinator} are missing, because nodes trace only a sample."
+            f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}.",
+            f"The messages of {self._coordinator} are missing, because nodes trace only a sample.",
         )
         labels = ("replication not traced", "not traced")
-        return _annotation_row(fact, "note", labels, "muted", "Sampling", text)
+        return _annotation_row(fact, "note", labels, "muted", "Sampling", *text)
 
     def _response(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         took = latency(result.took_us)
-        text = f"{fact.node} returns “{result.outcome}” to the client after {took}."
+        text = (f"{fact.node} returns “{result.outcome}” to the client after {took}.",)
         if result.siblings > 1:
-            text += f" The key has {result.siblings} siblings, which were written concurrently."
+            text += (f"The key has {result.siblings} siblings, which were written concurrently.",)
         labels = (f"{result.outcome}, {took}", result.outcome, result.outcome.split()[0])
         return SequenceRow(
             fact, "reply", fact.node, CLIENT, labels, _role_of(result), "Response", text
@@ -308,20 +325,24 @@ class _Operation:
         match fact.payload:
             case HintStored(target=target) if fact.node == self._coordinator:
                 text = (
-                    f"{fact.node} stores a hint for {target} and delivers it when {target} returns."
+                    f"{fact.node} stores a hint for {target} and delivers it when {target} returns.",
                 )
                 labels = (f"hint kept for {target}", "hint kept")
-                yield _annotation_row(fact, "note", labels, "warn", "Hinted handoff", text)
+                yield _annotation_row(fact, "note", labels, "warn", "Hinted handoff", *text)
             case SiblingsKept(count=count):
                 text = (
-                    f"{fact.node} keeps {count} concurrent versions. A later write can merge them."
+                    f"{fact.node} keeps {count} concurrent versions.",
+                    "A later write can merge them.",
                 )
                 yield _annotation_row(
-                    fact, "note", (f"{count} siblings",), "warn", "Siblings", text
+                    fact, "note", (f"{count} siblings",), "warn", "Siblings", *text
                 )
             case ReadRepaired(replicas=replicas):
-                text = f"The read found stale data on {joined(replicas)}. {fact.node} sends the newest version."
-                yield _annotation_row(fact, "note", ("read repair",), "warn", "Read repair", text)
+                text = (
+                    f"The read found stale data on {joined(replicas)}.",
+                    f"{fact.node} sends the newest version.",
+                )
+                yield _annotation_row(fact, "note", ("read repair",), "warn", "Read repair", *text)
             case _:
                 pass
 
@@ -350,11 +371,11 @@ def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
                 yield _message_row(fact, arrows[fact.id])
             case ProbeMissed(target=target, waited_us=waited) if step is missed[0]:
                 text = (
-                    f"{fact.node} got no response from {target} within {latency(waited)}."
-                    " One missed probe proves nothing, because a packet can be lost or late."
+                    f"{fact.node} got no response from {target} within {latency(waited)}.",
+                    "One missed probe proves nothing, because a packet can be lost or late.",
                 )
                 labels = (f"no ack in {latency(waited)}", "no ack")
-                yield _annotation_row(fact, "note", labels, "muted", "Missed probe", text)
+                yield _annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
                 row = _first_change(fact, claim.name, claim.state)
                 yield _as_polled(row, [fact], claim) if polled else row
@@ -375,8 +396,8 @@ def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceR
     An external system doesn't report how or exactly when such a change happened.
     """
     text = (
-        f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}."
-        " The time is that of the poll that found the change."
+        f"{joined([fact.node for fact in changes])} reported {claim.name} as {claim.state.word}.",
+        "The time is that of the poll that found the change.",
     )
     return replace(row, explanation=text)
 
@@ -384,14 +405,17 @@ def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceR
 def _first_change(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRow:
     if state is MemberState.SUSPECT:
         text = (
-            f"{fact.node} marks {subject} as suspect. {subject} remains a member,"
-            " and it can refute the suspicion until a timeout expires."
+            f"{fact.node} marks {subject} as suspect.",
+            f"{subject} remains a member, and it can refute the suspicion until a timeout expires.",
         )
         labels = (f"◐ {subject} is suspect", "◐ suspect")
-        return _annotation_row(fact, "decision", labels, "warn", "Suspicion", text)
-    text = f"{fact.node} declares {subject} dead. Every node reaches this state by its own timeout or through gossip."
+        return _annotation_row(fact, "decision", labels, "warn", "Suspicion", *text)
+    text = (
+        f"{fact.node} declares {subject} dead.",
+        "Every node reaches this state by its own timeout or through gossip.",
+    )
     return _annotation_row(
-        fact, "decision", (f"✕ {subject} is dead", "✕ dead"), "bad", "Declared dead", text
+        fact, "decision", (f"✕ {subject} is dead", "✕ dead"), "bad", "Declared dead", *text
     )
 
 
@@ -400,7 +424,7 @@ def _last_change(changes: list[Fact], subject: NodeId, state: MemberState) -> Se
     delay = latency(max(fact.at for fact in changes) - min(fact.at for fact in changes))
     count = f"{len(changes)}{'+' if len(changes) >= LEARNERS_MAX else ''}"
     nodes = joined([fact.node for fact in changes])
-    text = f"{nodes} marked {subject} as {state.word} within {delay} of each other."
+    text = (f"{nodes} marked {subject} as {state.word} within {delay} of each other.",)
     labels = (f"{state.word} on {count} nodes, {delay} later", f"{state.word} on {count} nodes")
     role = "warn" if state is MemberState.SUSPECT else "bad"
-    return _annotation_row(last, "note", labels, role, "Agreement", text)
+    return _annotation_row(last, "note", labels, role, "Agreement", *text)

@@ -18,6 +18,7 @@ from collections.abc import Set
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.facts import (
     Fact,
@@ -38,7 +39,7 @@ from cluster.facts import (
     SuspicionRaised,
     SuspicionRefuted,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.membership.members import NOBODY, MemberState, NodeId
 from tui.status.stories.message_terms import message_terms
 from tui.status.stories.trace_index import TraceIndex, accused
 from tui.status.text.event_log import fault_fact_text
@@ -466,9 +467,9 @@ def _message_name(kind: str) -> str:
     return message_terms(kind).labels[0]
 
 
-def step_label(fact: Fact) -> str:
+def step_label(fact: Fact, implied: NodeId | None = None) -> str:
     """Return the text to draw next to a step in a trace diagram. The text is empty if the step's
-    symbol is enough.
+    symbol is enough. A label about the state of the node `implied` omits that node's name.
     """
     match fact.payload:
         case OperationStarted(kind=kind, key=key):
@@ -485,16 +486,17 @@ def step_label(fact: Fact) -> str:
             return f"{count} siblings"
         case ReadRepaired(replicas=replicas):
             return f"repairs {listed(replicas)}"
-        case FaultInjected() | FaultHealed():
-            return fault_fact_text(fact.payload)
+        case FaultInjected() | FaultHealed() as fault:
+            unnamed = replace(fault, subject=NOBODY) if fault.subject == implied else fault
+            return fault_fact_text(unnamed).lstrip()
         case _:
-            return _membership_label(fact)
+            return _membership_label(fact, implied)
 
 
-def _membership_label(fact: Fact) -> str:
+def _membership_label(fact: Fact, implied: NodeId | None) -> str:
     match fact.payload:
         case ProbeMissed(target=target):
-            return f"{target} silent"
+            return "silent" if target == implied else f"{target} silent"
         case SuspicionRaised(subject=subject, accuser=accuser):
             return f"suspects {subject}" if accuser == fact.node else ""
         case SuspicionConfirmed(accuser=accuser, confirmations=count):
@@ -502,7 +504,7 @@ def _membership_label(fact: Fact) -> str:
         case SuspicionRefuted():
             return "refutes"
         case MemberChanged(claim=claim):
-            return f"{claim.name} {claim.state.word}"
+            return claim.state.word if claim.name == implied else f"{claim.name} {claim.state.word}"
         case _:
             return ""
 
@@ -587,11 +589,18 @@ def summarize_story(story: Story) -> StatusLine:
     """Summarize a trace in one line."""
     match story.subject:
         case "accusation":
-            return _summarize_accusation(story)
+            tone, sentences = _summarize_accusation(story)
+            return StatusLine(" ".join(sentences), tone, sentences[-1])
         case "exchange":
             return _summarize_exchange(story)
         case "operation":
             return _summarize_operation(story)
+
+
+def summary_sentences(story: Story) -> list[str]:
+    """Return the sentences of a trace's summary."""
+    is_accusation = story.subject == "accusation"
+    return _summarize_accusation(story)[1] if is_accusation else [summarize_story(story).text]
 
 
 def _summarize_exchange(story: Story) -> StatusLine:
@@ -630,7 +639,7 @@ def _summarize_operation(story: Story) -> StatusLine:
     return StatusLine(text, tone, brief)
 
 
-def _summarize_accusation(story: Story) -> StatusLine:
+def _summarize_accusation(story: Story) -> tuple[Tone, list[str]]:
     about = story.about
     observers: dict[MemberState, dict[NodeId, int]] = {}
     for step in story.steps:
@@ -650,8 +659,7 @@ def _summarize_accusation(story: Story) -> StatusLine:
         parts.append(
             f"{least}{counted(len(times), 'node')} marked {about} as {state.word}{within}."
         )
-    parts = parts or [f"{about} was suspected."]
-    return StatusLine(" ".join(parts), tone, parts[-1])
+    return tone, parts or [f"{about} was suspected."]
 
 
 def message_counts_text(story: Story) -> str:
