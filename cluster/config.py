@@ -22,6 +22,18 @@ from msgspec.structs import replace
 
 MS: Final = 1_000
 SECOND: Final = 1_000_000
+RECEIPTS_MAX: Final = 16
+"""Number of a key's latest writes whose receipts its record keeps (`cluster.store.receipts`). This
+limit and the next are constants, because all replicas must apply the same limits.
+"""
+REPEAT_RECEIPTS_MAX: Final = 1_024
+"""Number of receipts of repeated writes that a key's record keeps in addition."""
+ARCHIVED_RECEIPTS_MAX: Final = 65_536
+"""Number of receipts that a node keeps in memory after its records have dropped them."""
+ROOM_REPLIES_MAX: Final = 256
+"""Number of replies that a running room keeps in memory for repeated calls."""
+ROOM_REPLY_BYTES_MAX: Final = 1_024
+"""Maximum size of a reply that a running room keeps in memory, in bytes."""
 ProfileName = Literal["demo", "lan", "lesson"]
 ArchitectureName = Literal["single", "primary", "failover", "majority", "masterless"]
 ProbeScaling = Literal["none", "interval", "both"]

@@ -278,7 +278,7 @@ class Inbox:
                 if sender in self.members.claims:
                     self.coordinator.request(ReplyTo(node=sender, number=number), request)
             case Forwarded(number, response):
-                self.coordinator.writes.on_forward_response(number, response)
+                self.coordinator.writes.on_forward_response(number, response, sender)
             case Fetch() as fetch:
                 self.transfers.source.serve(fetch, sender)
             case FetchPage() as page:

@@ -25,6 +25,7 @@ from cluster.membership.members import (
 from cluster.rooms.behaviour import NO_TOKEN, BehaviourName, Keep, RoomName, Token
 from cluster.snapshot import RoomRow
 from cluster.store.crdt import Update
+from cluster.store.receipts import Receipts, WriteId
 from cluster.store.versions import ClientContext, Context, Versions
 from cluster.streams.pipeline import FlowEntry, FlowName
 
@@ -191,6 +192,10 @@ class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     condition: Precondition | None = None
     trace: bool | None = None
     """Whether to trace this operation. None leaves the decision to sampling."""
+    write_id: WriteId | None = None
+    """The identity that all attempts of this write share (see `cluster.store.receipts`)."""
+    receipts: Receipts = ()
+    """The receipts of the room calls that this write of a room's record includes."""
 
 
 class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
@@ -202,6 +207,8 @@ class DeleteRequest(Struct, frozen=True, array_like=True, tag=21):
     pw: Quorum = 0
     unchanged: bool = False
     condition: Precondition | None = None
+    write_id: WriteId | None = None
+    receipts: Receipts = ()
 
 
 class GetRequest(Struct, frozen=True, array_like=True, gc=False, tag=22):
@@ -231,6 +238,7 @@ class UpdateRequest(Struct, frozen=True, array_like=True, tag=35):
     w: Quorum = 0
     pw: Quorum = 0
     condition: Precondition | None = None
+    write_id: WriteId | None = None
 
 
 class WriteResponse(Struct, frozen=True, array_like=True, gc=False, tag=23):
@@ -307,6 +315,8 @@ class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
     """Whether the request is idempotent, so that it may be retried on another node if its outcome
     is unknown.
     """
+    write_id: WriteId | None = None
+    """The identity that all attempts of this request share (see `cluster.store.receipts`)."""
 
 
 class RoomResponse(Struct, frozen=True, array_like=True, tag=61):
@@ -690,7 +700,8 @@ class Accept(Struct, frozen=True, array_like=True, tag=54):
     """A write that the master replicates to a follower. The response is `Accepted`.
 
     Sequence numbers are consecutive, and a follower that detects a gap copies all data again. The
-    only sibling in `versions` has (term, seq) as its dot.
+    only sibling in `versions` has (term, seq) as its dot, unless the write is a repeat. A repeat
+    keeps the earlier dot, and changes at most the receipts.
     """
 
     number: Number
@@ -829,6 +840,8 @@ class RoomHandoff(Struct, frozen=True, array_like=True, tag=64):
     again: bool = False
     """Whether this is a retry. If so, the room may already have been handed over and then closed.
     """
+    receipts: Receipts = ()
+    """The receipts of the calls that `state` includes."""
 
 
 class RoomHandoffAck(Struct, frozen=True, array_like=True, tag=65):

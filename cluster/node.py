@@ -526,6 +526,7 @@ class Node:
     def _on_pulse_timer(self, _timer: TimerKey, _late: int) -> None:
         self._report.pulse()
         self.flows.pulse()
+        self.rooms.pulse()
 
     def _build_timer_handlers(self) -> Mapping[str, Callable[[TimerKey, int], None]]:
         """Return a table that maps the first element of each timer key to its handler.

@@ -49,6 +49,7 @@ from cluster.api.http import (
     serve_untagged,
 )
 from cluster.api.preconditions import CONDITION_HEADERS, Conditions
+from cluster.api.write_ids import parse_write_id
 from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
@@ -222,7 +223,10 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
     condition = _write_condition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     trace = _parse_trace_header(request)
-    put = PutRequest(key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace)
+    write_id = parse_write_id(request, request.body, media, context)
+    put = PutRequest(
+        key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace, write_id=write_id
+    )
     return _write_response(await _submit(api.node, put, condition))
 
 
@@ -250,7 +254,8 @@ async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
     quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     condition = _write_condition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
-    tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"])
+    write_id = parse_write_id(request, context)
+    tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"], write_id=write_id)
     return _write_response(await _submit(api.node, tombstone, condition), deleted=True)
 
 
@@ -263,7 +268,8 @@ async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
     change = parse_update(parameters.pop("type", ""), request.body)
     quorum = _parse_quorums(parameters, "w", "pw")
     condition = _write_condition(api.node, request)
-    typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"])
+    write_id = parse_write_id(request, change)
+    typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"], write_id=write_id)
     return _write_response(await _submit(api.node, typed_change, condition))
 
 

@@ -41,6 +41,7 @@ from cluster.api.http import (
     request_node,
 )
 from cluster.api.routes_streams import TopicFeeds
+from cluster.api.write_ids import parse_write_id
 from cluster.effects import ClusterRooms
 from cluster.inputs import RoomsQuery
 from cluster.membership.members import NodeId
@@ -200,7 +201,8 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
         raise HttpError(
             413, "message too long", f"the message exceeds the limit of {limit} bytes for a room"
         )
-    room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent)
+    write_id = parse_write_id(request, act, request.body)
+    room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent, write_id)
     return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
 
 
@@ -208,7 +210,7 @@ async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
     """Close a room and delete its state."""
     request.parameters()
     _reject_body(request, "a DELETE request")
-    room_request = RoomRequest(name, "close")
+    room_request = RoomRequest(name, "close", write_id=parse_write_id(request, "close", b""))
     return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
 
 

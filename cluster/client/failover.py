@@ -8,6 +8,9 @@ A failed attempt has one of three outcomes:
 - The outcome is unknown. The client tries the next node only if the request is idempotent. Unless a
   later attempt succeeds, it raises `OutcomeUnknownError`.
 
+All attempts of an idempotent change carry the same random identifier, so the cluster applies the
+change once, even if an abandoned attempt arrives much later (see `cluster.store.receipts`).
+
 This module does no I/O. An operation is a generator that yields attempts and pauses, and the client
 sends back the result of each.
 """
@@ -15,13 +18,22 @@ sends back the result of each.
 from __future__ import annotations
 
 import json
+import math
+import os
 import re
 from collections.abc import Callable, Collection, Generator, Iterable
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
 
 from cluster.client.arguments import check_type
 from cluster.client.errors import ClientError, ErrorKind, OutcomeUnknownError, RequestError
-from cluster.client.protocol import GOSSIP_PORT, HttpReply, Request, TransportError
+from cluster.client.protocol import (
+    GOSSIP_PORT,
+    REPEAT_HEADER,
+    WRITE_ID_HEADER,
+    HttpReply,
+    Request,
+    TransportError,
+)
 
 if TYPE_CHECKING:
     from ssl import SSLContext
@@ -103,11 +115,19 @@ class Failover:
     """
 
     def __init__(
-        self, addresses: tuple[str, ...], retry_for_s: float, clock: Callable[[], float]
+        self,
+        addresses: tuple[str, ...],
+        retry_for_s: float,
+        clock: Callable[[], float],
+        random_bytes: Callable[[int], bytes] = os.urandom,
     ) -> None:
+        """`random_bytes` supplies write identifiers. The default has no state in the process, so a
+        forked child never reuses the identifiers of its parent.
+        """
         self.addresses = addresses
         self._retry_for_s = retry_for_s
         self._clock = clock
+        self._random_bytes = random_bytes
         self._first = 0
 
     def avoid(self, address: str) -> None:
@@ -130,7 +150,10 @@ class Failover:
         A node might be reachable but unable to serve the request. In that case, if `retry` is true,
         all nodes are tried again until the retry period ends.
         """
-        deadline = self._clock() + (self._retry_for_s if retry else 0.0)
+        began = self._clock()
+        deadline = began + (self._retry_for_s if retry else 0.0)
+        if effect == "idempotent":
+            request = _with_header(request, WRITE_ID_HEADER, self._random_bytes(16).hex())
         pause_s = FIRST_PAUSE_S
         unknown: ClientError | None = None
         while True:
@@ -138,6 +161,9 @@ class Failover:
             first, count = self._first, len(self.addresses)
             for index in (*range(first, count), *range(first)):
                 address = self.addresses[index]
+                if unknown is not None:
+                    age_ms = math.ceil((self._clock() - began) * 1_000)
+                    request = _with_header(request, REPEAT_HEADER, str(age_ms))
                 result = yield Attempt(address, request)
                 assert result is not None
                 self._first = index
@@ -159,6 +185,10 @@ class Failover:
                 raise unknown or unavailable or min(failures, key=lambda e: e.kind == "unreachable")
             yield pause_s
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
+
+
+def _with_header(request: Request, name: str, value: str) -> Request:
+    return request._replace(headers={**(request.headers or {}), name: value})
 
 
 def _is_accepted(result: HttpReply | TransportError, accept: Collection[int], header: str) -> bool:

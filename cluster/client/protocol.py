@@ -7,6 +7,11 @@ from typing import Any, Final, Literal, NamedTuple
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
 
+WRITE_ID_HEADER: Final = "X-Masterless-Write-Id"
+"""The header with the identifier that all attempts of a write share."""
+REPEAT_HEADER: Final = "X-Masterless-Repeat"
+"""The header that marks a repeated write. It has the milliseconds since the first attempt."""
+
 
 class Request(NamedTuple):
     """An HTTP request that any node can handle."""

@@ -56,7 +56,9 @@ class Client:
         check_client_options(token, timeout, retry_for)
         self.addresses, tls = parse_addresses(addresses, tls)
         self._transport = transport or Transport(timeout, token=token, tls=tls)
-        self._nodes = Failover(self.addresses, retry_for, self._transport.now)
+        self._nodes = Failover(
+            self.addresses, retry_for, self._transport.now, self._transport.random_bytes
+        )
 
     def __enter__(self) -> Self:
         return self

@@ -6,6 +6,7 @@ the node could have received the request. Failover depends on that distinction.
 
 from __future__ import annotations
 
+import os
 import select
 import socket
 import ssl
@@ -179,6 +180,10 @@ class Transport:
                 self.fp = BufferedReader(DeadlineReader(sock, timeout_s))
 
         self._response_class = TimedResponse
+
+    def random_bytes(self, size: int) -> bytes:
+        """Return random bytes that no other process returns, not even after a fork."""
+        return os.urandom(size)
 
     def now(self) -> float:
         """Return the time in seconds on the clock that `sleep` uses."""

@@ -9,6 +9,8 @@ per second. The operations can also be retained for consistency checking.
 from __future__ import annotations
 
 import asyncio
+import os
+import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from random import Random
 from typing import Any, Final, Literal, Protocol
@@ -30,7 +32,8 @@ from cluster.facts import WorkloadCounted
 from cluster.lab.lab_facts import LabFacts
 from cluster.lab.processes import NodeAddresses
 from cluster.membership.members import Address, NodeId
-from cluster.messages import ReadResponse, WriteResponse
+from cluster.messages import PutRequest, ReadResponse, WriteResponse
+from cluster.store.receipts import ID_BYTES, WriteId
 from cluster.store.versions import Context
 
 
@@ -527,6 +530,8 @@ class Workload:
 
 
 CLIENT_TIMEOUT_S: Final = 0.7
+UNSURE_WRITES_MAX: Final = 4_096
+"""Maximum number of writes with an unknown outcome whose identities are kept for a repeat."""
 """Client timeout in seconds. It allows a coordinator to time out a replica and use a fallback node.
 """
 CONTENT_TYPE: Final = "text/plain"
@@ -561,11 +566,29 @@ class PeerConnections:
 
     def __init__(self, cluster: str) -> None:
         self._connections = NodeConnections(cluster, CLIENT_TIMEOUT_S)
+        self._unsure: dict[tuple[str, bytes], tuple[WriteId, int]] = {}
+        """The identity and start time of each write with an unknown outcome, by key and value."""
 
     async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
-        response = await self._connections.to(node.name, node.gossip).put(
-            key.encode(), value, context=context, content_type=CONTENT_TYPE
-        )
+        """Send one attempt of a write. It is a repeat if the same key and value have already been
+        sent with an unknown outcome.
+        """
+        now_us = time.monotonic_ns() // 1_000
+        earlier = self._unsure.get((key, value))
+        first, began_us = earlier or (WriteId(os.urandom(ID_BYTES)), now_us)
+        write_id = first.repeated(now_us - began_us) if earlier else first
+        request = PutRequest(key.encode(), value, CONTENT_TYPE, context, write_id=write_id)
+        result = await self._send(node, request)
+        if result == "acknowledged":
+            self._unsure.pop((key, value), None)
+        elif result == "maybe":
+            self._unsure[key, value] = first, began_us
+            if len(self._unsure) > UNSURE_WRITES_MAX:
+                del self._unsure[next(iter(self._unsure))]
+        return result
+
+    async def _send(self, node: NodeAddresses, request: PutRequest) -> PutResult:
+        response = await self._connections.to(node.name, node.gossip).call(request)
         if not isinstance(response, WriteResponse):
             return "refused"
         match response.outcome:

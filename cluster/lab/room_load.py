@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import time
 from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
 from cluster.lab.processes import NodeAddresses
@@ -16,6 +19,7 @@ from cluster.lab.quiz_load import NodeConnections
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
 from cluster.rooms.behaviour import Keep
+from cluster.store.receipts import ID_BYTES, WriteId
 
 ROOM_TIMEOUT_S: Final = 1.5
 """Seconds to wait for a response before trying another node. This is longer than a room handoff."""
@@ -178,12 +182,19 @@ class RoomPlayers:
     async def _try_nodes(self, request: RoomRequest) -> RoomResponse | None:
         nodes = list(self._nodes())
         self._random.shuffle(nodes)
+        write_id, began_ns = WriteId(os.urandom(ID_BYTES)), time.monotonic_ns()
+        is_repeat = False
         for node in nodes[: self.options.tries_max]:
+            age_us = (time.monotonic_ns() - began_ns) // 1_000
+            attempt = replace(
+                request, write_id=write_id.repeated(age_us) if is_repeat else write_id
+            )
             response: RoomResponse | Refusal = await self._connections.to(
                 node.name, node.gossip
-            ).room(request)
+            ).room(attempt)
             if isinstance(response, RoomResponse):
                 return response
             if response.status < 500:
                 return None
+            is_repeat = is_repeat or response.status == 504
         return None

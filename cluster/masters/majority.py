@@ -99,7 +99,7 @@ from cluster.messages import (
 from cluster.outbox import Outbox
 from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
-from cluster.store.versions import EMPTY, Record, Versions
+from cluster.store.versions import EMPTY, Record, Versions, with_receipts
 
 
 class ReadIndex:
@@ -261,8 +261,11 @@ class Recovery:
                     *(copy.get(key, EMPTY) for copy in peer_copies),
                 ]
                 latest = max(candidates, key=stamp_of)
-                agreed = sum(stamp_of(versions) == stamp_of(latest) for versions in candidates)
-                if agreed < self._needed:
+                agreed = [v for v in candidates if stamp_of(v) == stamp_of(latest)]
+                for versions in agreed:
+                    if versions.receipts != latest.receipts:  # A repeat changes only receipts.
+                        latest = with_receipts(latest, versions.receipts)
+                if len(agreed) < self._needed:
                     seq += 1
                     stamp = WriteStamp(self._term, seq, self._out.name)
                     writes.append(PutRecord(partition, key, Record(restamp_record(stamp, latest))))

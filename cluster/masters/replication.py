@@ -7,7 +7,11 @@ The master numbers its writes consecutively, stores each one and sends it to all
 Writes are ordered by (term, sequence number). A record is an ordinary `Versions`, so storage,
 clients and exports work without knowing about masters. It has one sibling, whose actor encodes the
 master and the term, and whose counter is the sequence number. A later write replaces the record
-instead of merging with it.
+instead of merging with it, and keeps only its receipts.
+
+The master never applies a write whose receipt it has (`cluster.store.receipts`). It replicates the
+record again with the same version, so the response waits until the earlier attempt is committed and
+its receipt is marked as repeated.
 """
 
 from __future__ import annotations
@@ -39,8 +43,9 @@ from cluster.outbox import OnDisk, Outbox
 from cluster.store.conditions import check_precondition
 from cluster.store.crdt import UpdateRejection, update_versions
 from cluster.store.operations import Operation, Operations, WriteRequest
+from cluster.store.receipts import Receipt, ReceiptArchive, issue_receipt
 from cluster.store.ring import partition_of
-from cluster.store.versions import EMPTY, Record, Sibling, Versions
+from cluster.store.versions import EMPTY, Context, Record, Sibling, Versions, with_receipts
 
 
 class WriteStamp(NamedTuple):
@@ -110,7 +115,8 @@ def restamp_record(stamp: WriteStamp, versions: Versions) -> Versions:
     master of that version.
     """
     old = versions.siblings[0]
-    return make_stamped_record(stamp, old.value, old.content_type, old.written_at)
+    record = make_stamped_record(stamp, old.value, old.content_type, old.written_at)
+    return with_receipts(record, versions.receipts)
 
 
 def apply_write(
@@ -291,6 +297,9 @@ class MasterCopy:
         writes = extra
         if existing is None or stamp_of(existing.versions) < stamp_of(body.versions):
             writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra)
+        elif stamp_of(existing.versions) == stamp_of(body.versions):
+            repeated = with_receipts(existing.versions, body.versions.receipts)
+            writes = (PutRecord(body.partition, body.key, Record(repeated)), *extra)
         if self._received_seq >= 0 and body.seq > self._received_seq:
             if body.seq > self._received_seq + 1:
                 self._copy_all()
@@ -344,12 +353,14 @@ class MasterCopy:
         for key, local_versions in self._scan_partition(partition):
             local_stamp = stamp_of(local_versions)
             master_stamp = stamp_of(copy[key]) if key in copy else None
-            if (local_stamp.term, local_stamp.master) == current_term and (
-                master_stamp is None or master_stamp <= local_stamp
+            if master_stamp == local_stamp:
+                copy[key] = with_receipts(local_versions, copy[key].receipts)
+                if copy[key] == local_versions:
+                    del copy[key]
+            elif (local_stamp.term, local_stamp.master) == current_term and (
+                master_stamp is None or master_stamp < local_stamp
             ):
                 copy.pop(key, None)  # The key was written while the copy was in flight.
-            elif master_stamp == local_stamp:
-                del copy[key]
             else:
                 lost = master_stamp is None or master_stamp.term < local_stamp.term
                 self._discarded += lost and local_stamp.master == self._out.name
@@ -370,6 +381,25 @@ class MasterCopy:
     def copying(self) -> bool:
         """Whether a full copy is in progress."""
         return self._reader is not None
+
+
+def _context_of(receipt: Receipt, current: Versions) -> Context:
+    """Return the version of the write that has `receipt`. If the write is still the key's `current`
+    value, a recovery may have given it a version in a later term.
+    """
+    (sibling,) = current.siblings
+    is_restamped = sibling.actor != receipt.actor and sibling.written_at == receipt.at
+    return current.context if is_restamped else {receipt.actor: receipt.counter}
+
+
+_FORGOTTEN: Final = WriteResponse(
+    "maybe written",
+    (),
+    0,
+    {},
+    0,
+    "the key has changed too often since the first attempt to determine whether it was applied",
+)
 
 
 class _PendingWrite(Struct):
@@ -418,6 +448,10 @@ class MasterWrites:
         self.serves = False
         self._writes: dict[int, _PendingWrite] = {}
         self._keys: dict[bytes, _PendingKey] = {}
+        self._archive = ReceiptArchive()
+        """Receipts that records dropped in this term. Those of an earlier term could belong to
+        writes that were never committed.
+        """
         self.on_refused: Callable[[str], None] = lambda _why: None
         """Callback for a failed write to this node's disk, after which local reads may be stale."""
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
@@ -426,7 +460,7 @@ class MasterWrites:
     def begin(self, term: int, seq: int = 1) -> None:
         """Start a new term as master. Sequence numbers up to `seq` are already in use."""
         self.term, self.seq, self.round, self.serves = term, seq, 0, False
-        self._writes, self._keys = {}, {}
+        self._writes, self._keys, self._archive = {}, {}, ReceiptArchive()
 
     def end(self) -> None:
         """Discard the pending writes when this node steps down. Their outcome is unknown."""
@@ -468,9 +502,12 @@ class MasterWrites:
         record = self._records.load(partition, key)
         current = record.versions if record is not None else EMPTY
         stamp = WriteStamp(self.term, self.seq + 1, own_name)
-        result = apply_write(current, request, stamp, self._out.now, self._config)
+        result = self._apply_once(op, request, current, stamp)
         if isinstance(result, Refusal):
             self._operations.finish(op, result, "not written")
+            return
+        if isinstance(result, WriteResponse):
+            self._operations.finish(op, result, "maybe written")
             return
         self.seq += 1
         pending = self._keys.setdefault(key, _PendingKey(current, 0, 0))
@@ -487,13 +524,41 @@ class MasterWrites:
             if term != self.term:
                 return
             if error:
-                op.trouble = error
+                op.trouble, self._archive = error, ReceiptArchive()
                 self._discard_write(op.number)
                 self.on_refused(error)
             else:
                 self.on_persisted(op.number, own_name)
 
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
+
+    def _apply_once(
+        self, op: Operation, request: WriteRequest, current: Versions, stamp: WriteStamp
+    ) -> Versions | Refusal | WriteResponse:
+        """Return the record to replicate for a write, or the response if there is none."""
+        key, write_id, now, receipts = (
+            request.key,
+            request.write_id,
+            self._out.now,
+            current.receipts,
+        )
+        if write_id is not None:
+            if receipts and (applied := self._archive.find(key, receipts, write_id)):
+                op.earlier_context = _context_of(applied[0], current)
+                return with_receipts(current, applied)
+            if write_id.age_us and not self._archive.reaches_back(
+                key, receipts, now - write_id.age_us
+            ):
+                return _FORGOTTEN
+        result = apply_write(current, request, stamp, now, self._config)
+        if isinstance(result, Refusal) or (write_id is None and not receipts):
+            return result
+        if write_id is not None:
+            dot = result.siblings[0].actor, stamp.seq
+            receipts = (*receipts, issue_receipt(receipts, write_id, dot, now))
+        result = with_receipts(result, receipts)
+        self._archive.keep_dropped(key, current.receipts, result.receipts)
+        return result
 
     def on_persisted(self, number: int, holder: NodeId) -> None:
         """Record that a node has stored a write on disk. If enough nodes now have the write, commit
@@ -511,7 +576,7 @@ class MasterWrites:
         if op is not None and not op.answered:
             op.done = sorted(write.holders)
             op.primaries = len(op.done)
-            context = write.versions.context
+            context = op.earlier_context or write.versions.context
             has_value = int(write.versions.siblings[0].value is not None)
             response = WriteResponse("ok", tuple(op.done), op.primaries, context, has_value)
             self._operations.finish(op, response, "ok")

@@ -52,6 +52,7 @@ from cluster.rooms.behaviour import (
     encode_checkpoint,
     room_key,
 )
+from cluster.rooms.call_receipts import CallReceipts, add_receipt, has_receipt
 from cluster.rooms.jobs import JobResult
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.quarantine import quarantine_message
@@ -67,6 +68,7 @@ from cluster.rooms.runner import (
 from cluster.rooms.user_rooms import UserRooms, refusal_for
 from cluster.snapshot import RoomRow
 from cluster.store.operations import ClientResponse
+from cluster.store.receipts import Receipts, join_receipts, trim_receipts
 from cluster.store.versions import EMPTY, Context, Versions, join_contexts
 
 
@@ -117,6 +119,8 @@ class RoomClaim(Struct):
     """Whether a client is reopening a room that was stopped after repeated crashes."""
     merged: tuple[tuple[bytes, ...], bytes] | None = None
     """For a user-defined room that runs here: the states that a job has merged, and its result."""
+    receipts: Receipts = ()
+    """The receipts in the room's record, as the current attempt read it."""
 
 
 class ClaimedRoom(Struct, frozen=True):
@@ -132,6 +136,7 @@ class ClaimedRoom(Struct, frozen=True):
     context: Context
     givers: tuple[ReceivedRoom, ...]
     """The handoffs that have been merged into `state`."""
+    receipts: Receipts = ()
 
 
 class RoomClaims:
@@ -365,10 +370,13 @@ class RoomClaims:
         owner. The record has a higher fencing token than all earlier records.
         """
         records = [c for s in versions.siblings if (c := decode_checkpoint(s)) is not None]
+        claim.receipts = versions.receipts
         process = self._runner.running.get(claim.name)
         if process is not None:
             self._merge_into_running(claim, process, records, versions.context)
             return
+        if not claim.givers and all(record.failed for record in records):
+            self._acknowledge_repeats(claim)
         newest = self._defining_record(claim, records, versions.context)
         if newest is None:
             return
@@ -385,7 +393,8 @@ class RoomClaims:
             context = join_contexts(context, received.give.context)
         token = self._next_token(claim.name, max(superseded, Token(claim.floor)))
         givers = tuple(claim.givers)
-        claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, givers)
+        receipts = self._initial_receipts(claim)
+        claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, givers, receipts)
         if isinstance(behaviour, JsonBehaviour):
             self._prepare_user_room(claim, behaviour, claimed, records)
             return
@@ -400,6 +409,24 @@ class RoomClaims:
             self.drop(claim, Refusal(500, "damaged", f"{claim.name}: {reason}"))
             return
         self._write_claim(claim, replace(claimed, state=state))
+
+    def _acknowledge_repeats(self, claim: RoomClaim) -> None:
+        """Respond to the `open` and `close` requests that were applied before the room stopped, so
+        that a late attempt doesn't open the room again.
+        """
+        for message in list(claim.queue):
+            request = message.request
+            if request.act in ("open", "close") and has_receipt(claim.receipts, request):
+                claim.queue.remove(message)
+                self._runner.respond(message.caller, RoomResponse(b"", self._out.name))
+
+    def _initial_receipts(self, claim: RoomClaim) -> Receipts:
+        """Return the receipts of the states that a claim merges, and of its first `open` request."""
+        receipts = claim.receipts
+        for received in claim.givers:
+            receipts = trim_receipts(join_receipts(receipts, received.give.receipts))
+        opener = next((m.request for m in claim.queue if m.request.act == "open"), None)
+        return receipts if opener is None else add_receipt(receipts, opener, self._out.now)
 
     def _defining_record(
         self, claim: RoomClaim, records: list[Checkpoint], context: Context
@@ -448,7 +475,9 @@ class RoomClaims:
                 self._runner.respond(closer.caller, result)
 
         if closers:
-            self._runner.store(DeleteRequest(room_key(claim.name), context), on_deleted)
+            receipts = add_receipt(claim.receipts, closers[0].request, self._out.now)
+            delete = DeleteRequest(room_key(claim.name), context, receipts=receipts)
+            self._runner.store(delete, on_deleted)
 
     def _next_token(self, name: str, superseded: Token) -> Token:
         number = max(superseded.number, self._token_numbers.get(name, 0)) + 1
@@ -577,9 +606,8 @@ class RoomClaims:
             claimed.newest.argument,
             stored_state,
         )
-        put = PutRequest(
-            room_key(claim.name), encode_checkpoint(record), CONTENT_TYPE, claimed.context
-        )
+        key, value = room_key(claim.name), encode_checkpoint(record)
+        put = PutRequest(key, value, CONTENT_TYPE, claimed.context, receipts=claimed.receipts)
         on_response = partial(self._on_claim_written, claim, claim.number, claimed, len(blob))
         self._runner.store(put, on_response)
 
@@ -614,6 +642,7 @@ class RoomClaims:
             size=size,
             queue=claim.queue,
             givers=[(g.giver, g.give.token, False) for g in claimed.givers],
+            calls=CallReceipts(claimed.receipts),
         )
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
@@ -652,6 +681,7 @@ class RoomClaims:
         claim.queue.clear()
         rivals = [c for c in records if c.token != process.token]
         process.context = join_contexts(process.context, context)
+        process.calls.merge(claim.receipts)
         highest = max((c.token for c in rivals), default=NO_TOKEN)
         for rival in rivals:
             if is_built_in and rival.state is not None:
@@ -660,6 +690,7 @@ class RoomClaims:
             if is_built_in:
                 process.merge_state(received.give.state)
             process.context = join_contexts(process.context, received.give.context)
+            process.calls.merge(received.give.receipts)
         process.reread, process.beyond = False, {}
         # If this process was handed off, the receiver might still acknowledge it. A new token
         # distinguishes later changes from the state that was sent.

@@ -139,6 +139,7 @@ class Handoffs:
             process.blob(),
             process.context,
             again,
+            process.calls.receipts,
         )
         self._out.send(process.to, self._members.address(process.to), "stream", handoff)
 

@@ -4,7 +4,7 @@ A client can send a call to any node. `RoomRouter` computes the room's home node
 and forwards the call there in one hop. A node that isn't the home responds with the node that it
 considers the home. A call that is known not to have been applied is forwarded again. A call that
 might have been applied is resent only if it is idempotent (`RoomRequest.again`), and otherwise
-fails with an unknown outcome. Each call carries the highest known token of its room, so that a
+fails with an unknown outcome. All attempts have the same identity (see `call_receipts`). Each call carries the highest known token of its room, so that a
 process that has been replaced without noticing does no work.
 
 `RoomService` dispatches messages, timers and record changes. `claims` starts a room on this node,
@@ -71,6 +71,7 @@ from cluster.rooms.runner import (
 from cluster.snapshot import RoomCode, RoomCounts, RoomRow
 from cluster.store.coordinator import Coordinator
 from cluster.store.placement import Placement
+from cluster.store.receipts import derive_write_id
 from cluster.store.versions import Record
 from cluster.streams.topics import Topics
 
@@ -104,6 +105,11 @@ class OpenCall(Struct):
     """Whether the current attempt was sent to another node, which might have applied it."""
     doubted: bool = False
     """Whether the call was resent after an attempt whose outcome is unknown."""
+
+
+def _may_resend(request: RoomRequest) -> bool:
+    """Return whether a request may be sent again after an attempt with an unknown outcome."""
+    return request.again or request.act in ("open", "close")
 
 
 class _Survey(Struct):
@@ -175,11 +181,17 @@ class RoomRouter:
             return
         call.sent_to, call.retry_at = home, 0
         fence = self._fences.get(call.request.room, NO_TOKEN)
+        request = call.request
+        if request.write_id is None and home != self._out.name and _may_resend(request):
+            write_id = derive_write_id(self._out.name, self._out.epoch, "room", number)
+            request = call.request = replace(request, write_id=write_id)
+        if call.doubted and request.write_id is not None:
+            request = replace(request, write_id=request.write_id.repeated(self._out.now - call.at))
         if home == self._out.name:
-            self.on_here(Caller(number), call.request, fence)
+            self.on_here(Caller(number), request, fence)
             return
         call.asked = True
-        body = RoomAsk(number, call.request, fence, min(call.hops, HOPS_MAX))
+        body = RoomAsk(number, request, fence, min(call.hops, HOPS_MAX))
         self._out.send(home, self._members.address(home), "stream", body)
 
     def on_call_response(self, number: int, response: RoomResponse | Refusal) -> None:
@@ -229,7 +241,7 @@ class RoomRouter:
         """Handle the failure of the node that received a call. Retry if that is safe, and otherwise
         report an unknown outcome.
         """
-        if call.request.again or not call.asked or call.request.act in ("open", "close"):
+        if _may_resend(call.request) or not call.asked:
             call.doubted = call.doubted or call.asked
             call.retry_at = self._out.now
             return
@@ -363,6 +375,8 @@ class RoomService:
         """Rooms on this node whose record another process has written to."""
         self._ticking = False
         self._review_scheduled = False
+        self._pulse_due: int | None = None
+        """Time of the node's next periodic report. If it is overdue, the node has been paused."""
         runner.on_crash = self._on_crash
         runner.on_late = lambda message: self._deliver_locally(
             message.caller, message.request, NO_TOKEN
@@ -544,6 +558,9 @@ class RoomService:
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running.get(name)
         if process is not None:
+            if request.write_id is not None and self._was_paused():
+                # The request waited during a pause, so another node might have applied a repeat.
+                self._verify_ownership(process)
             if fence > process.token:
                 self._fence_and_resolve(process, fence)
             self.runner.deliver(process, message)
@@ -645,10 +662,24 @@ class RoomService:
         meantime, so the node verifies that it still owns each checkpointed room.
         """
         for process in list(self.running.values()):
-            if process.status == "serving" and process.keep == "checkpoint":
-                process.status, process.since = "starting", self._out.now
-                self.claims.start(process.name, "merged")
+            self._verify_ownership(process)
         self._schedule_tick()
+
+    def pulse(self) -> None:
+        """Handle the node's periodic report, which is late if the node has been paused."""
+        if self._was_paused():
+            self.stalled()
+        self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
+
+    def _was_paused(self) -> bool:
+        """Return whether the node has just resumed, although no timer has reported the pause yet."""
+        due = self._pulse_due
+        return due is not None and self._out.now - due > self._config.doubt_us
+
+    def _verify_ownership(self, process: RoomProcess) -> None:
+        if process.status == "serving" and process.keep == "checkpoint":
+            process.status, process.since = "starting", self._out.now
+            self.claims.start(process.name, "merged")
 
     def _on_crash(self, process: RoomProcess, crash_message: str) -> None:
         name, queue = process.name, tuple(process.queue)

@@ -50,11 +50,13 @@ from cluster.rooms.behaviour import (
     read_fence,
     room_key,
 )
+from cluster.rooms.call_receipts import CallReceipts, add_receipt
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.registry import RoomHomes, RoomRegistry
 from cluster.snapshot import RoomCounts, RoomRow
 from cluster.store.coordinator import Coordinator
 from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
+from cluster.store.receipts import Receipts
 from cluster.store.versions import Context, join_contexts
 
 # Supervision decides which rooms are restarted after a crash, and when to stop restarting a room.
@@ -322,10 +324,17 @@ class RoomProcess(Struct):
     """
     pending: PendingCallbacks | None = None
     """The pending callbacks of a user-defined room, or None for a built-in room."""
+    calls: CallReceipts = field(default_factory=CallReceipts)
+    """The receipts of the requests that `state` includes."""
 
     @property
     def dirty(self) -> bool:
-        return not self.stored or (self.keep == "checkpoint" and self.state is not self.safe)
+        is_changed = self.keep == "checkpoint" and self.state is not self.safe
+        return is_changed or not self.stored or self.calls.must_save
+
+    def needs_callback(self, request: RoomRequest) -> bool:
+        """Return whether the behaviour has to run in order to handle a request."""
+        return request.act in ("call", "cast") and self.calls.earlier_reply(request) is None
 
     @property
     def load(self) -> int:
@@ -399,10 +408,24 @@ class CallNumbers:
         return self._last
 
 
+class _Written(Struct, frozen=True):
+    """The content of a checkpoint that is in progress."""
+
+    token: Token
+    state: object
+    size: int
+    stored: bool
+    """Whether the token had already been written to the room's record."""
+    receipts: Receipts
+
+
 OnStored = Callable[[ClientResponse], None]
 
 UNKNOWN_OUTCOME = Refusal(
     504, "unknown", "the outcome is unknown: the room did not respond in time"
+)
+_REOPENED = Refusal(
+    504, "unknown", "the outcome is unknown: the room is open after an earlier attempt to close it"
 )
 
 
@@ -552,16 +575,20 @@ class RoomRunner:
         process.givers.clear()
 
     def run(self, process: RoomProcess, message: QueuedMessage) -> None:
-        """Handle one message for a built-in room. This method also handles the `open` and `close`
-        requests of user-defined rooms.
+        """Handle one message for a built-in room. This method also handles the requests to
+        user-defined rooms that need no callback.
         """
         now, request = self._out.now, message.request
-        if request.act == "open":
-            self.acknowledge(process, message, b"")
-            return
         if request.act == "close":
-            process.closer, process.status = message, "starting"
-            self._close(process)
+            if process.calls.has_applied(request):  # The room has been opened again since.
+                self.respond(message.caller, _REOPENED)
+            else:
+                process.closer, process.status = message, "starting"
+                self._close(process)
+            return
+        if not process.needs_callback(request):
+            reply = process.calls.earlier_reply(request) or b""
+            self.conclude(process, message, CallbackResult(process.state, reply))
             return
         try:
             result = process.step(message, now)
@@ -575,7 +602,20 @@ class RoomRunner:
             self.respond(message.caller, Refusal(500, "crashed", f"not applied: {detail}"))
             self.on_crash(process, detail)
             return
-        self.apply_result(process, result)
+        self.conclude(process, message, result)
+
+    def conclude(
+        self, process: RoomProcess, message: QueuedMessage, result: CallbackResult[Any]
+    ) -> None:
+        """Apply the result of a message and respond to it. If the room has applied an earlier
+        attempt of the message, only the reply is used.
+        """
+        request, calls = message.request, process.calls
+        changed = result.state is not process.state or bool(result.wakes or result.publish)
+        if not calls.has_applied(request):
+            self.apply_result(process, result)
+        durable = process.keep == "checkpoint" or request.act == "open"
+        calls.record(request, result.reply, self._out.now, changed=changed, durable=durable)
         self.acknowledge(process, message, result.reply)
 
     def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
@@ -662,11 +702,11 @@ class RoomRunner:
         process.writing = True
         state, stored = process.state, process.stored
         value = encode_checkpoint(process.record(blob))
-        put = PutRequest(room_key(process.name), value, CONTENT_TYPE, process.context)
-        on_response = partial(
-            self._on_checkpoint_response, process, process.token, state, len(blob), stored
-        )
-        self.store(put, on_response)
+        receipts, process.calls.must_save = process.calls.receipts, False
+        key = room_key(process.name)
+        put = PutRequest(key, value, CONTENT_TYPE, process.context, receipts=receipts)
+        written = _Written(process.token, state, len(blob), stored, receipts)
+        self.store(put, partial(self._on_checkpoint_response, process, written))
 
     def _roll_back_oversized(self, process: RoomProcess, size: int) -> None:
         """Roll back an oversized state to the last persisted state, and reject the pending calls.
@@ -678,7 +718,7 @@ class RoomRunner:
         )
         waiting, process.waiting = process.waiting, []
         process.events.clear()
-        process.state = process.safe
+        process.state, process.calls = process.safe, CallReceipts(process.calls.saved)
         for waiter in waiting:
             self.respond(waiter.caller, Refusal(413, "room full", detail))
         self.set_timers(process)
@@ -686,14 +726,9 @@ class RoomRunner:
             self.on_pending(process, process.pending)
 
     def _on_checkpoint_response(
-        self,
-        process: RoomProcess,
-        token: Token,
-        state: object,
-        size: int,
-        stored: bool,
-        response: ClientResponse,
+        self, process: RoomProcess, written: _Written, response: ClientResponse
     ) -> None:
+        token, size = written.token, written.size
         process.writing = False
         waiters, process.under_way = process.under_way, []
         events, process.events_under_way = process.events_under_way, []
@@ -703,13 +738,14 @@ class RoomRunner:
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             process.events[:0] = events
+            process.calls.must_save |= written.receipts != process.calls.saved
             self._on_checkpoint_failed(process, waiters, response)
         else:
             self._checkpoints += 1
-            process.safe, process.size = state, size
+            process.safe, process.size, process.calls.saved = written.state, size, written.receipts
             self.update_context(process, response)
             process.tries = process.retry_at = 0
-            if not stored and process.token == token:
+            if not written.stored and process.token == token:
                 process.stored = True
                 self._out.emit(NameClaimed(process.name, token, process.over))
                 self._acknowledge_handoffs(process)
@@ -771,10 +807,11 @@ class RoomRunner:
         """Delete the room's record. Do nothing while a checkpoint is in progress, because that
         write would recreate the record.
         """
-        if process.writing:
+        if process.writing or process.closer is None:
             return
         context = join_contexts(process.context, process.beyond)
-        delete = DeleteRequest(room_key(process.name), context)
+        receipts = add_receipt(process.calls.receipts, process.closer.request, self._out.now)
+        delete = DeleteRequest(room_key(process.name), context, receipts=receipts)
         process.writing = True
         self.store(delete, partial(self._on_record_deleted, process))
 

@@ -103,11 +103,11 @@ class UserRooms:
         return process.status == "serving" and self._runner.running.get(process.name) is process
 
     def _has_callback(self, process: RoomProcess, pending: PendingCallbacks) -> bool:
-        """Return whether the room has a callback to run. Any `open` and `close` requests at the
-        front of the room's mailbox are handled first.
+        """Return whether the room has a callback to run. Any requests at the front of the room's
+        mailbox that need no callback are handled first.
         """
         queue = process.queue
-        while self._is_serving(process) and queue and queue[0].request.act in ("open", "close"):
+        while self._is_serving(process) and queue and not process.needs_callback(queue[0].request):
             self._runner.run(process, queue.popleft())
         return self._is_serving(process) and bool(pending.awake or pending.reminders or queue)
 
@@ -121,6 +121,8 @@ class UserRooms:
             self.jobs.submit(
                 PendingJob(pending.behaviour, build, partial(self._on_job_result, process, pending))
             )
+        elif process.calls.must_save and process.status == "serving":
+            self._runner.flush(process)
 
     def _build_job(self, process: RoomProcess, pending: PendingCallbacks) -> RoomJob | None:
         """Return the next callback that the room must run, as a job for the worker, or None if
@@ -173,15 +175,18 @@ class UserRooms:
         if len(process.words) + added > REMINDERS_MAX:
             result = failed("crashed", f"a room can have at most {REMINDERS_MAX:,} reminders")
         if result.failure is None:
-            for name, _ in result.reminders:
-                pending.reminders.pop(name, None)
+            if message is None or not process.calls.has_applied(message.request):
+                for name, _ in result.reminders:
+                    pending.reminders.pop(name, None)
             state = process.state if result.state is None else result.state
             timers = tuple(RoomTimer(name, after_us) for name, after_us in result.reminders)
-            self._runner.apply_result(process, CallbackResult(state, b"", timers, result.events))
+            outcome = CallbackResult(state, result.reply, timers, result.events)
             if job.callback != "awake":
                 self.failures.record_success(process.name, self._out.now)
-            if message is not None:
-                self._runner.acknowledge(process, message, result.reply)
+            if message is None:
+                self._runner.apply_result(process, outcome)
+            else:
+                self._runner.conclude(process, message, outcome)
             return
         if message is not None:
             self._runner.respond(message.caller, refusal_for(result, "not applied"))

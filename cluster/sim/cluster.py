@@ -24,7 +24,7 @@ from cluster.messages import ReadResponse, WriteResponse
 from cluster.node import Node
 from cluster.sim.simulator import World
 from cluster.store.ring import build_layout, partition_of
-from cluster.store.versions import Versions
+from cluster.store.versions import Versions, fingerprint
 
 POLL_INTERVAL_US: Final = 20 * MS
 """Simulated time between checks of a condition. Some checks visit every partition of every node."""
@@ -163,8 +163,8 @@ class SimulatedCluster:
         """Return those of the given keys whose replicas are not identical."""
         different: list[bytes] = []
         for key in keys:
-            first, *others = self.copies(key).values()
-            if any(versions != first for versions in others):
+            copies = self.copies(key).values()
+            if len({None if v is None else fingerprint(key, v) for v in copies}) > 1:
                 different.append(key)
         return different
 

@@ -19,6 +19,9 @@ that context was either joined into the state, or deliberately dropped by a remo
 plain write. A delete therefore never loses an addition that it hasn't seen, and an actor's updates
 after a delete can't be confused with its earlier updates.
 
+Clients repeat additions to a set, so two replicas can each apply an attempt of the same addition.
+The record's receipts link the two dots, and the removal of one dot removes both (`state_of`).
+
 Updating one element rewrites the whole value, whose size is limited by `set_elements_max`,
 `map_fields_max` and `value_bytes_max`. Deltas aren't sent between replicas.
 
@@ -37,7 +40,9 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.config import DataConfig
+from cluster.store.receipts import Receipts
 from cluster.store.versions import (
+    TYPED_PREFIX,
     Actor,
     Context,
     Sibling,
@@ -287,7 +292,7 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
 
     Each element has the dots of the additions that haven't been replaced, and a removal deletes
     only the dots that it has seen (ORSWOT: Bieniusa et al. 2012). Adding an element again replaces
-    its dots, so an element has only one dot unless additions were concurrent.
+    its dots, except those that still have a receipt (`_keep_receipted`).
     """
 
     members: Members
@@ -619,7 +624,7 @@ TYPE_OF: Final[dict[type[Update], TypeName]] = {
 
 # --- typed values in records ---------------------------------------------------------------------
 
-PREFIX: Final = "application/vnd.masterless."
+PREFIX: Final = TYPED_PREFIX
 """Prefix of the content types that are reserved for typed values. Clients can't use them for plain
 values.
 """
@@ -686,7 +691,40 @@ def state_of(versions: Versions) -> State | None:
         states.append(state)
     if not states or any(type(state) is not type(states[0]) for state in states):
         return None
-    return reduce(join, states)
+    state = reduce(join, states)
+    if isinstance(state, AddWinsSet) and versions.receipts:
+        return _drop_repeated_additions(state, versions.receipts)
+    return state
+
+
+def _drop_repeated_additions(state: AddWinsSet, receipts: Receipts) -> AddWinsSet:
+    """Remove each addition of an element for which another attempt has already been removed."""
+    attempts: dict[bytes, set[Dot]] = {}
+    for receipt in receipts:
+        attempts.setdefault(receipt.write, set()).add((receipt.actor, receipt.counter))
+    twins = {dot: dots for dots in attempts.values() if len(dots) > 1 for dot in dots}
+    if not twins:
+        return state
+    members = {
+        element: kept
+        for element, dots in state.members.items()
+        if (kept := tuple(dot for dot in dots if dot not in twins or twins[dot].issubset(dots)))
+    }
+    return AddWinsSet(members, state.seen)
+
+
+def _keep_receipted(
+    old: AddWinsSet, new: AddWinsSet, addition: SetAdd, receipts: Receipts
+) -> AddWinsSet:
+    """Restore the dots that an addition has replaced although they have a receipt. Otherwise,
+    `_drop_repeated_additions` would mistake the replacement for a removal.
+    """
+    receipted = {(receipt.actor, receipt.counter) for receipt in receipts}
+    members = dict(new.members)
+    for element in addition.elements:
+        restored = receipted.intersection(old.members.get(element, ()))
+        members[element] = tuple(sorted(restored.union(members[element])))
+    return AddWinsSet(members, new.seen)
 
 
 def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
@@ -753,6 +791,10 @@ def update_versions(
     new_state = apply(
         _with_seen(old_state, SeenDots(held.context)), update, (actor, next_counter), at
     )
+    if held.receipts and isinstance(update, SetAdd):
+        assert isinstance(old_state, AddWinsSet)
+        assert isinstance(new_state, AddWinsSet)
+        new_state = _keep_receipted(old_state, new_state, update, held.receipts)
     blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:

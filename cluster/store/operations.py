@@ -26,7 +26,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox, format_key
 from cluster.snapshot import DurationBuckets, OperationRates, bucket_of
-from cluster.store.versions import EMPTY, Versions
+from cluster.store.versions import EMPTY, Context, Versions
 
 WriteRequest = PutRequest | DeleteRequest | UpdateRequest
 DataRequest = WriteRequest | GetRequest
@@ -123,6 +123,12 @@ class Operation(Struct):
     """The callback that receives the result of a read that precedes an update."""
     all_owners: bool = False
     """Whether this read waits for every responsive owner, even after it has a quorum."""
+    earlier_context: Context | None = None
+    """The context to report if an earlier attempt of this write has been applied. The key's current
+    context would also cover later writes, which the client hasn't seen.
+    """
+    first_forwarded_to: NodeId = NOBODY
+    """The node that received the first attempt of a forwarded write."""
 
     @property
     def kind(self) -> ClientOperationKind:

@@ -19,8 +19,18 @@ from cluster.store.crdt import UpdateRejection, is_reserved_type, update_version
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
+from cluster.store.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt
 from cluster.store.tombstones import ReapedKeys
-from cluster.store.versions import EMPTY, Record, Versions, merge, minting_actor, put, size
+from cluster.store.versions import (
+    EMPTY,
+    Record,
+    Versions,
+    merge,
+    minting_actor,
+    put,
+    size,
+    with_receipts,
+)
 
 OnChange = Callable[[int, bytes, Record | None, Record | None], None]
 """Callback that receives the partition, the key, the old record and the new record after a change.
@@ -127,6 +137,7 @@ class Replica:
         self._placement = placement
         self._hints = hints
         self._reaped_keys = reaped_keys
+        self._archive = ReceiptArchive()
         self._serial = 0
         self._retired_serial = 0
         """Highest retired actor serial. Retired actors create no more versions (see
@@ -159,12 +170,16 @@ class Replica:
         hint_for: NodeId,
         then: OnDisk,
         observed: Versions = EMPTY,
+        on_repeat: Callable[[Receipts], None] | None = None,
     ) -> Versions | Refusal:
         """Assign a version to a client's write, store the write, and return the key's new versions.
 
         If the method returns a `Refusal`, nothing was stored. Hint capacity is checked first,
         because a write that this node rejects must not be sent to other replicas. `observed` is the
         result of a read, which is merged into the local record before the write is applied.
+
+        If an earlier attempt of the write has been applied, the write gets no new version, and
+        `on_repeat` receives the receipts of that attempt.
         """
         key = request.key
         if not all(
@@ -178,15 +193,23 @@ class Replica:
             record, self._out.name, self._out.epoch, self._serial, self._retired_serial
         )
         before = (
-            record.versions
-            if record is not None
-            else Versions(self._reaped_keys.context(partition, key), ())
+            record.versions if record is not None else self._reaped_keys.remains(partition, key)
         )
         if observed.siblings:
             before = merge(before, observed)
+        write_id = request.write_id
+        if write_id is not None and (applied := self._find_applied(key, before, write_id)):
+            if on_repeat is not None:
+                on_repeat(applied)
+            unchanged = with_receipts(before, applied)
+            self._store(
+                partition, key, Record(unchanged, record.mine if record else ""), hint_for, then
+            )
+            return unchanged
         after = self._apply_request(before, actor, request)
         if isinstance(after, Refusal):
             return after
+        after = self._add_receipts(after, actor, request)
         if (higher_token := _find_higher_token(key, before, after, actor)) > NO_TOKEN:
             return Refusal(
                 409, FENCED, fence_text(higher_token, self._out.name), higher_token.number
@@ -199,8 +222,27 @@ class Replica:
             if too_many_siblings or size(after) > config.record_bytes_max:
                 return _TOO_MANY_SIBLINGS
             self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
+        if before.receipts:
+            self._archive.keep_dropped(key, before.receipts, after.receipts)
         self._store(partition, key, Record(after, actor), hint_for, then)
         return after
+
+    def _add_receipts(self, after: Versions, actor: str, request: WriteRequest) -> Versions:
+        """Add a write's own receipt and the receipts that it carries to the versions it created."""
+        if request.write_id is not None:
+            dot = actor, after.context[actor]
+            receipt = issue_receipt(after.receipts, request.write_id, dot, self._out.now)
+            after = with_receipts(after, (receipt,))
+        if isinstance(request, UpdateRequest) or not request.receipts:
+            return after
+        return with_receipts(after, request.receipts)
+
+    def _find_applied(self, key: bytes, versions: Versions, write_id: WriteId) -> Receipts:
+        """Return the receipts of a write that `versions` include. The archive can also have receipts
+        of writes that the record has since lost, for example to a failed disk write.
+        """
+        found = self._archive.find(key, versions.receipts, write_id)
+        return tuple(r for r in found if versions.context.get(r.actor, 0) >= r.counter)
 
     def _apply_request(
         self, before: Versions, actor: str, request: WriteRequest
@@ -267,6 +309,8 @@ class Replica:
         if after == record.versions and not hint_for and self._placement.owns(partition):
             self._out.persist((), then)
             return
+        if after.receipts:
+            self._archive.keep_dropped(key, record.versions.receipts, after.receipts)
         self._store(partition, key, Record(after, record.mine), hint_for, then)
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:

@@ -42,7 +42,8 @@ from cluster.outbox import Outbox
 from cluster.store.hints import Hints
 from cluster.store.operations import Operations
 from cluster.store.placement import Placement
-from cluster.store.versions import Context, Record, Versions, merge, size
+from cluster.store.receipts import Receipts
+from cluster.store.versions import EMPTY, Context, Record, Versions, merge, same_versions, size
 from cluster.undecodable import UNDECODABLE
 
 RecordKey = tuple[int, bytes]
@@ -52,13 +53,14 @@ REAPED_KEYS_BLOB: Final = "sealed"
 
 class _ReapedKey(Struct, frozen=True, array_like=True):
     """A temporary record of a deleted key whose tombstone has been removed. It keeps the key's
-    version vector until the time `until`, by this node's clock.
+    version vector and receipts until the time `until`, by this node's clock.
     """
 
     partition: int
     key: bytes
     context: Context
     until: int
+    receipts: Receipts = ()
 
 
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -103,10 +105,10 @@ class ReapedKeys:
         """Return the number of entries that can still be added."""
         return self._config.seals_max - len(self._entries)
 
-    def put(self, partition: int, key: bytes, context: Context) -> None:
+    def put(self, partition: int, key: bytes, context: Context, receipts: Receipts = ()) -> None:
         """Add an entry in memory. The caller must persist the result of `blob` to make it durable."""
         until = self._out.now + self._config.tombstone_grace_us
-        self._entries[partition, key] = _ReapedKey(partition, key, context, until)
+        self._entries[partition, key] = _ReapedKey(partition, key, context, until, receipts)
 
     def blob(self) -> PutMeta:
         """Return a disk write that stores all entries."""
@@ -125,14 +127,19 @@ class ReapedKeys:
         entry = self._entries.get((partition, key)) if self._entries else None
         return entry.context if entry is not None else {}
 
+    def remains(self, partition: int, key: bytes) -> Versions:
+        """Return a deleted key's context and receipts, or `EMPTY` if the key has no entry."""
+        entry = self._entries.get((partition, key)) if self._entries else None
+        return Versions(entry.context, (), entry.receipts) if entry is not None else EMPTY
+
     def filter_write(self, partition: int, key: bytes, versions: Versions) -> Versions:
         """Return an incoming write without the versions that were already deleted. This keeps a
         late write from restoring a key whose tombstone is gone.
 
         The result might contain no versions.
         """
-        context = self.context(partition, key)
-        return merge(versions, Versions(context, ())) if context else versions
+        remains = self.remains(partition, key)
+        return merge(versions, remains) if remains.context else versions
 
 
 _ROW_BYTES = 64
@@ -348,14 +355,15 @@ class Reaper:
             busy_keys = {op.request.key for op in self._operations.open.values()}
             for index, (key, versions) in enumerate(proposal.rows):
                 record = self._records.load(proposal.partition, key)
-                if record is not None and record.versions != versions:
+                if record is not None and not same_versions(record.versions, versions):
                     mismatched.append(index)
                 elif (
                     key not in busy_keys
                     and not self._hints.has_hint(proposal.partition, key)
                     and self._reaped_keys.free_capacity() > 0
                 ):
-                    self._reaped_keys.put(proposal.partition, key, versions.context)
+                    stored = versions if record is None else merge(record.versions, versions)
+                    self._reaped_keys.put(proposal.partition, key, stored.context, stored.receipts)
                     agreed.append(index)
         answer = ReapAnswer(proposal.number, tuple(agreed), tuple(mismatched))
         if not agreed:
@@ -391,7 +399,7 @@ class Reaper:
         for key, versions in commit.rows:
             reaped = self._reaped_keys.context(commit.partition, key) == versions.context
             record = self._records.load(commit.partition, key)
-            unchanged = record is not None and record.versions == versions
+            unchanged = record is not None and same_versions(record.versions, versions)
             if reaped and unchanged and not self._hints.has_hint(commit.partition, key):
                 writes.append(DropRecord(commit.partition, key))
         if writes:

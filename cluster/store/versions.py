@@ -9,6 +9,9 @@ earlier writes. An actor therefore identifies *one record of one key in one run 
 replica that has no record of the key, or that has restarted, uses a new actor ID. This rule covers
 a lost disk, a record that was handed off and deleted, and a write that was replicated but not
 persisted before a crash. Riak fixed the same problem, known as kv679, with per-key actor epochs.
+
+Two replicas can each apply an attempt of the same write, with different dots. The record's receipts
+(`cluster.store.receipts`) link those dots, and a change that supersedes one of them supersedes both.
 """
 
 from __future__ import annotations
@@ -19,6 +22,11 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import Meta, Struct
+
+from cluster.store.receipts import Receipts, join_receipts, trim_receipts
+
+TYPED_PREFIX: Final = "application/vnd.masterless."
+"""Prefix of the content types of typed values (`cluster.store.crdt`)."""
 
 Actor = Annotated[str, Meta(min_length=1, max_length=128)]
 Counter = Annotated[int, Meta(ge=1, le=2**53)]
@@ -51,6 +59,8 @@ class Versions(Struct, frozen=True, array_like=True, gc=False):
 
     context: Context
     siblings: tuple[Sibling, ...]
+    receipts: Receipts = ()
+    """The receipts of the key's latest writes. Nodes of earlier releases drop them."""
 
 
 EMPTY = Versions({}, ())
@@ -90,12 +100,13 @@ def _replaces(new: Versions, old: Versions) -> bool:
 def merge(a: Versions, b: Versions) -> Versions:
     """Merge the versions of two replicas. The operation is commutative, associative and idempotent.
 
-    A sibling is kept if the other side also has it, or has never seen its dot.
+    A sibling is kept if the other side also has it, or has never seen its dot, unless it repeats a
+    write that has been superseded.
     """
     if a == b:
         return a
     if _replaces(b, a):
-        return b
+        return with_receipts(b, a.receipts) if a.receipts else b
     dots_a = {(s.actor, s.counter) for s in a.siblings}
     dots_b = {(s.actor, s.counter) for s in b.siblings}
     kept = [s for s in a.siblings if (s.actor, s.counter) in dots_b or not _covers(b.context, s)]
@@ -104,13 +115,69 @@ def merge(a: Versions, b: Versions) -> Versions:
     ]
     if len(kept) > 1:
         kept.sort(key=lambda s: (s.actor, s.counter))
-    return Versions(join_contexts(a.context, b.context), tuple(kept))
+    merged = Versions(join_contexts(a.context, b.context), tuple(kept))
+    if not a.receipts and not b.receipts:
+        return merged
+    receipts = join_receipts(a.receipts, b.receipts)
+    deleted = (*_deleted_typed(a, b, receipts), *_deleted_typed(b, a, receipts))
+    return _drop_repeats(merged, receipts, deleted)
+
+
+def with_receipts(versions: Versions, receipts: Receipts) -> Versions:
+    """Return the same versions with additional receipts."""
+    live = [(s.actor, s.counter) for s in versions.siblings]
+    joined = trim_receipts(join_receipts(versions.receipts, receipts), live)
+    return Versions(versions.context, versions.siblings, joined)
+
+
+def _is_typed(sibling: Sibling) -> bool:
+    return sibling.content_type.startswith(TYPED_PREFIX)
+
+
+def _drop_repeats(versions: Versions, receipts: Receipts, deleted: tuple[Sibling, ...]) -> Versions:
+    """Return `versions` with `receipts`, and without the siblings that repeat a superseded write.
+
+    A typed sibling also contains earlier updates, so it is dropped only if it is in `deleted`.
+    Otherwise, `cluster.store.crdt` removes the repeated update from the value.
+    """
+    live = {(s.actor, s.counter) for s in versions.siblings}
+    superseded = {r.write for r in receipts if (r.actor, r.counter) not in live}
+    repeats = {(r.actor, r.counter) for r in receipts if r.write in superseded}
+    kept = tuple(
+        s
+        for s in versions.siblings
+        if (s not in deleted if _is_typed(s) else (s.actor, s.counter) not in repeats)
+    )
+    live = {(s.actor, s.counter) for s in kept}
+    return Versions(versions.context, kept, trim_receipts(receipts, live))
+
+
+def _deleted_typed(a: Versions, b: Versions, receipts: Receipts) -> tuple[Sibling, ...]:
+    """Return the typed siblings of `a` if `b` has deleted or overwritten all of their updates. This
+    is the case if every write that `b` hasn't seen is another attempt of a write that it has seen.
+    """
+    typed = tuple(filter(_is_typed, a.siblings))
+    if not typed or any(map(_is_typed, b.siblings)):
+        return ()
+    seen = {r.write for r in receipts if b.context.get(r.actor, 0) >= r.counter}
+    repeats = {(r.actor, r.counter) for r in receipts if r.write in seen}
+    has_nothing_new = all(
+        (actor, counter) in repeats
+        for actor, highest in a.context.items()
+        for counter in range(b.context.get(actor, 0) + 1, highest + 1)
+    )
+    return typed if has_nothing_new else ()
 
 
 def includes(a: Versions, b: Versions) -> bool:
     """Return whether `a` already contains or supersedes every version in `b`."""
     merged = merge(a, b)
-    return merged is a or merged == a
+    return merged is a or same_versions(merged, a)
+
+
+def same_versions(a: Versions, b: Versions) -> bool:
+    """Return whether two replicas have the same context and siblings, whatever their receipts."""
+    return a.context == b.context and a.siblings == b.siblings
 
 
 def put(
@@ -133,7 +200,10 @@ def put(
         kept.sort(key=lambda s: (s.actor, s.counter))
     joined = join_contexts(held.context, context)
     joined[actor] = counter
-    return Versions(joined, tuple(kept))
+    if len(kept) == 1 or not held.receipts:
+        return Versions(joined, tuple(kept), held.receipts)
+    deleted = _deleted_typed(held, Versions(context, ()), held.receipts)
+    return _drop_repeats(Versions(joined, tuple(kept)), held.receipts, deleted)
 
 
 def live_siblings(versions: Versions) -> tuple[Sibling, ...]:
@@ -249,9 +319,10 @@ def fingerprint(key: bytes, versions: Versions) -> int:
     """Return a 64-bit hash of a key and its versions, for comparing replicas.
 
     The hash covers the context, dots and values, which must be equal on all replicas. It excludes
-    `Record.mine`, which legitimately differs.
+    `Record.mine`, which legitimately differs, and the receipts, which earlier releases don't store.
     """
-    return int.from_bytes(blake2b(_encode((key, versions)), digest_size=8).digest(), "big")
+    encoded = _encode((key, (versions.context, versions.siblings)))
+    return int.from_bytes(blake2b(encoded, digest_size=8).digest(), "big")
 
 
 TypeName = Literal["counter", "set", "map", "register", "lww"]

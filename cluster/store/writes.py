@@ -6,6 +6,9 @@ replicas in parallel, and responds to the client when W replicas have persisted 
 doesn't respond, a fallback node stores the write with a hint, even after the client has its
 response (Dynamo, sections 4.5 and 4.6).
 
+If the replica that received a forwarded put or delete doesn't respond, the write is forwarded to
+another replica. Both attempts have the same identity (see `cluster.store.receipts`).
+
 The outcome is "not written" only if nothing was sent or stored anywhere. Any other write that
 misses its quorum is "maybe written".
 """
@@ -13,6 +16,9 @@ misses its quorum is "maybe written".
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
+
+from msgspec.structs import replace
 
 from cluster.config import DataConfig
 from cluster.facts import Outcome
@@ -23,7 +29,9 @@ from cluster.outbox import Outbox
 from cluster.rooms.behaviour import FENCED, read_fence
 from cluster.store.operations import Operation, Operations, WriteRequest
 from cluster.store.placement import Placement, Target
+from cluster.store.receipts import Receipts, derive_write_id
 from cluster.store.replica import Replica
+from cluster.store.versions import join_contexts
 
 
 class Writes:
@@ -99,6 +107,7 @@ class Writes:
             local_target.hint_for,
             lambda refused: self.on_replica_response(op.number, self._out.name, refused),
             op.versions,
+            None if request.write_id is None else partial(_note_repeat, op, request),
         )
         if isinstance(versions, Refusal):
             return versions
@@ -117,9 +126,23 @@ class Writes:
             return  # An earlier node might have applied the write, so wait for the deadline.
         node = op.candidates.popleft()
         op.asked.add(node)
-        op.forwarded_to = True
         op.pending = {node: NOBODY}
+        if op.forwarded_to:
+            request = self._identified(op, request, repeat=True)
+        else:
+            op.forwarded_to, op.first_forwarded_to = True, node
+            request = self._identified(op, request, repeat=False)
         self._operations.send(op, node, Forward(op.number, request))
+
+    def _identified(self, op: Operation, request: WriteRequest, *, repeat: bool) -> WriteRequest:
+        """Return a write to forward, with the client's identity for it or with a new identity."""
+        if isinstance(request, UpdateRequest):
+            return request  # An update is forwarded only once.
+        out = self._out
+        write_id = request.write_id or derive_write_id(out.name, out.epoch, op.number)
+        if repeat:
+            write_id = write_id.repeated(out.now - op.started)
+        return replace(request, write_id=write_id)
 
     # --- handling responses -------------------------------------------------------------------
 
@@ -152,13 +175,15 @@ class Writes:
             return
         if len(op.done) >= op.w and op.primaries >= op.pw:
             live_siblings = len([s for s in op.versions.siblings if s.value is not None])
-            context = op.versions.context
+            context = op.earlier_context or op.versions.context
             response = WriteResponse("ok", tuple(op.done), op.primaries, context, live_siblings)
             self._operations.respond(op, response, "ok")
             if not op.pending:
                 self._operations.close(op)
 
-    def on_forward_response(self, number: int, response: WriteResponse | Refusal) -> None:
+    def on_forward_response(
+        self, number: int, response: WriteResponse | Refusal, sender: NodeId = NOBODY
+    ) -> None:
         """Handle the response from the node to which a write was forwarded."""
         op = self._operations.open.get(number)
         if op is None or op.answered or not op.forwarded_to:
@@ -168,6 +193,11 @@ class Writes:
             if op.refusals == len(op.asked):
                 self._operations.finish(op, response, "failed")
             return  # An earlier node might have applied the write, so wait for it or the deadline.
+        if response.outcome == "ok" and sender == op.first_forwarded_to and len(op.asked) > 1:
+            # The second attempt might be delayed, so the first attempt's receipt has to last.
+            assert isinstance(op.request, WriteRequest)
+            repeat = self._identified(op, op.request, repeat=True)
+            self._operations.send(op, sender, Forward(op.number, repeat))
         op.done = list(response.replicas)
         op.primaries = response.primaries
         outcome: Outcome = "ok" if response.outcome == "ok" else "maybe written"
@@ -177,10 +207,9 @@ class Writes:
         """Continue a write without an unresponsive node. A late response from that node still
         counts.
 
-        A forwarded put is retried on another replica, because applying it twice only stores a
-        duplicate sibling, and not retrying would reduce availability during failures. An update
-        isn't idempotent, so it is sent to one node only. If that node doesn't respond, the outcome
-        is unknown.
+        A forwarded put or delete is repeated on another replica. An update is sent to one node only,
+        because two replicas that each applied an increment couldn't undo one of them. If that node
+        doesn't respond, the outcome is unknown.
         """
         if op.forwarded_to:
             if not isinstance(request, UpdateRequest):
@@ -218,6 +247,14 @@ class Writes:
             or f"only {len(op.done)} of {max(op.w, 1)} required replicas acknowledged the write in "
             "time"
         )
-        context = op.versions.context
+        context = op.earlier_context or op.versions.context
         response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, detail)
         self._operations.finish(op, response, "maybe written")
+
+
+def _note_repeat(op: Operation, request: WriteRequest, applied: Receipts) -> None:
+    """Record that the attempts with the receipts `applied` have already made this write."""
+    context = {} if isinstance(request, UpdateRequest) else request.context
+    for receipt in applied:
+        context = join_contexts(context, {receipt.actor: receipt.counter})
+    op.earlier_context = context

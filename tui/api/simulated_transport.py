@@ -11,20 +11,14 @@ from collections.abc import Callable
 from threading import RLock
 from typing import Final, cast
 
-from cluster.api import routes_kv, routes_rooms
-from cluster.api.http import ApiContext, HttpError, HttpRequest, HttpResponse, ServedNode
+from cluster.api.http import ServedNode
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.transport import Transport
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.inputs import Request as NodeRequest
+from cluster.sim.http_routes import serve
 from cluster.sim.simulator import World
-
-ROUTES: Final = tuple(
-    route
-    for route in (*routes_kv.ROUTES, *routes_rooms.ROUTES)
-    if route.path in ("/kv/KEY", "/rooms/NAME", "/rooms")
-)
 
 SIMULATION_LOCK: Final = RLock()
 """Lock that lets only one thread at a time run simulated nodes. All simulations use the same lock,
@@ -51,6 +45,9 @@ class SimulatedTransport(Transport):
         self._world = world
         self._run_until = run_until
 
+    def random_bytes(self, size: int) -> bytes:
+        return self._world.random.stream("write identifiers").randbytes(size)
+
     def now(self) -> float:
         return self._world.now / SECOND
 
@@ -59,25 +56,14 @@ class SimulatedTransport(Transport):
 
     def send(self, address: str, request: Request) -> HttpReply:
         with SIMULATION_LOCK:
-            response = self._respond(address, request)
-        headers = {
-            "Server": "masterless",
-            "Content-Type": response.content_type,
-            **response.headers,
-        }
-        return HttpReply(response.status, headers, response.body)
+            return self._respond(address, request)
 
-    def _respond(self, address: str, request: Request) -> HttpResponse:
+    def _respond(self, address: str, request: Request) -> HttpReply:
         name = address.rpartition(":")[0]
         if not self._world.takes(name):
             raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
         node = _SimulatedNode(self._world, name, self._run_until, self._timeout_s)
-        path, _, query = request.path.partition("?")
-        headers = {key.lower(): value for key, value in (request.headers or {}).items()}
-        coroutine = _handle(
-            cast("ServedNode", node),
-            HttpRequest(request.method, path, query, headers, request.body),
-        )
+        coroutine = serve(cast("ServedNode", node), request)
         try:
             coroutine.send(None)
         except StopIteration as end:
@@ -91,7 +77,7 @@ class SimulatedTransport(Transport):
 
 
 class _SimulatedNode:
-    """A stand-in for `ServedNode` that lets the HTTP handlers in `ROUTES` run against a simulated
+    """A stand-in for `ServedNode` that lets the HTTP handlers run against a simulated
     node.
     """
 
@@ -110,20 +96,3 @@ class _SimulatedNode:
         if responses[0] is None:
             raise TransportError(self.name, "closed", ConnectionResetError(), sent=True)
         return responses[0]
-
-
-async def _handle(node: ServedNode, request: HttpRequest) -> HttpResponse:
-    try:
-        if len(request.body) > node.config.data.value_bytes_max:
-            limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
-            raise HttpError(413, "body too long", limit)
-        for route in ROUTES:
-            affixes = route.split_path()
-            if request.path.startswith(affixes[0]) if affixes else request.path == route.path:
-                argument = route.argument(node, request.path[len(affixes[0]) :] if affixes else "")
-                return await route.handler(request.method)(ApiContext(node), argument, request)
-        raise HttpError(
-            501, "no such path", "a simulated node supports only key-value and room requests"
-        )
-    except HttpError as error:
-        return error.response()

@@ -1,0 +1,50 @@
+"""Serves HTTP requests on simulated nodes, with the same route handlers as a real node.
+
+A handler awaits only the node's response, so no event loop is needed.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.api import routes_kv, routes_rooms
+from cluster.api.http import ApiContext, HttpError, HttpRequest, HttpResponse, ServedNode
+from cluster.client.protocol import HttpReply, Request
+
+ROUTES: Final = tuple(
+    route
+    for route in (*routes_kv.ROUTES, *routes_rooms.ROUTES)
+    if route.path in ("/kv/KEY", "/rooms/NAME", "/rooms")
+)
+
+
+async def serve(node: ServedNode, request: Request) -> HttpReply:
+    """Return a node's response to a client's request."""
+    path, _, query = request.path.partition("?")
+    headers = {key.lower(): value for key, value in (request.headers or {}).items()}
+    try:
+        response = await _route(
+            node, HttpRequest(request.method, path, query, headers, request.body)
+        )
+    except HttpError as error:
+        response = error.response()
+    headers = {
+        "Server": "masterless",
+        "Content-Type": response.content_type,
+        **response.headers,
+    }
+    return HttpReply(response.status, headers, response.body)
+
+
+async def _route(node: ServedNode, request: HttpRequest) -> HttpResponse:
+    if len(request.body) > node.config.data.value_bytes_max:
+        limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
+        raise HttpError(413, "body too long", limit)
+    for route in ROUTES:
+        affixes = route.split_path()
+        if request.path.startswith(affixes[0]) if affixes else request.path == route.path:
+            argument = route.argument(node, request.path[len(affixes[0]) :] if affixes else "")
+            return await route.handler(request.method)(ApiContext(node), argument, request)
+    raise HttpError(
+        501, "no such path", "a simulated node supports only key-value and room requests"
+    )

@@ -1,0 +1,165 @@
+"""Receipts, which make all attempts of a write the same write.
+
+A client that gets no response repeats its write on another node, and so does a node that forwards a
+write. The abandoned attempt can arrive before or after the repeat, and on another replica. Every
+attempt therefore carries the same `WriteId`, and the key's record keeps a `Receipt` for each
+attempt that was applied. Receipts are part of the record, so they are persisted, replicated and
+transferred with it.
+
+The two orders of arrival need different amounts of memory:
+
+- If the first attempt was applied, the repeat follows within the client's timeout. Almost every
+  write has only a first attempt, so a record keeps just the latest `RECEIPTS_MAX` of these receipts.
+  For a busy key, `ReceiptArchive` keeps the earlier ones in memory.
+- If the repeat was applied, the first attempt can follow after a pause of any length. Repeats are
+  rare, so a record keeps the latest `REPEAT_RECEIPTS_MAX` of these receipts, whatever their age and
+  however often the key is written. A repeat that finds a receipt marks it as repeated.
+
+A node doesn't apply a write whose receipt it has. Two replicas can still each apply one attempt
+before either has the other's receipt. `cluster.store.versions.merge` resolves that case.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Collection, Iterable
+from hashlib import blake2b
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+from msgspec.structs import replace
+
+from cluster.config import ARCHIVED_RECEIPTS_MAX, RECEIPTS_MAX, REPEAT_RECEIPTS_MAX
+
+ID_BYTES: Final = 8
+"""Size of a write's identifier. It has to be unique only among the receipts of one key."""
+Identifier = Annotated[bytes, Meta(min_length=ID_BYTES, max_length=ID_BYTES)]
+Natural = Annotated[int, Meta(ge=0, le=2**62)]
+
+
+class WriteId(Struct, frozen=True, array_like=True, gc=False):
+    """The identity of a write, as one of its attempts carries it."""
+
+    write: Identifier
+    age_us: Natural = 0
+    """Time between the first attempt and this one, in microseconds. It is 0 unless an earlier
+    attempt has an unknown outcome.
+    """
+
+    def repeated(self, after_us: int) -> WriteId:
+        """Return the identity for a repeat that is sent `after_us` after this attempt."""
+        return WriteId(self.write, min(self.age_us + max(after_us, 1), 2**62))
+
+
+def derive_write_id(*parts: object) -> WriteId:
+    """Return the identity of the write that `parts` uniquely describe."""
+    encoded = msgspec.msgpack.encode(parts, order="deterministic")
+    return WriteId(blake2b(encoded, digest_size=ID_BYTES).digest())
+
+
+class Receipt(Struct, frozen=True, array_like=True, gc=False, order=True):
+    """The evidence that an attempt of a write was applied."""
+
+    serial: Natural
+    """One more than the highest serial that the record had when the attempt was applied."""
+    actor: Annotated[str, Meta(max_length=128)]
+    counter: Natural
+    """The dot (actor, counter) of the version that the attempt created. A room call has none."""
+    write: Identifier
+    at: Natural
+    """Time at which the attempt was applied, in microseconds, by the clock of that node."""
+    repeated: bool = False
+    """Whether the write was sent more than once, so that another attempt might still arrive."""
+
+
+Receipts = Annotated[tuple[Receipt, ...], Meta(max_length=4_096)]
+"""The receipts of a record, oldest first."""
+Dot = tuple[str, int]
+
+
+def issue_receipt(receipts: Receipts, write_id: WriteId, dot: Dot, now: int) -> Receipt:
+    """Return the receipt for an attempt that is applied to a record with `receipts`."""
+    serial = min(receipts[-1].serial + 1, 2**62) if receipts else 1
+    return Receipt(serial, *dot, write_id.write, now, write_id.age_us > 0)
+
+
+def find_receipts(receipts: Iterable[Receipt], write_id: WriteId) -> Receipts:
+    """Return the receipts of a write. They are marked as repeated if this attempt is a repeat."""
+    return tuple(
+        replace(receipt, repeated=True) if write_id.age_us else receipt
+        for receipt in receipts
+        if receipt.write == write_id.write
+    )
+
+
+def join_receipts(a: Receipts, b: Receipts) -> Receipts:
+    """Return the receipts that are in `a` or in `b`."""
+    if not b or a == b:
+        return a
+    joined = {(r.write, r.actor, r.counter): r for r in a}
+    for receipt in b:
+        attempt = receipt.write, receipt.actor, receipt.counter
+        other = joined.setdefault(attempt, receipt)
+        if other != receipt:
+            joined[attempt] = max(other, receipt, key=lambda r: (r.repeated, r))
+    return tuple(sorted(joined.values()))
+
+
+def trim_receipts(receipts: Receipts, live: Collection[Dot] = ()) -> Receipts:
+    """Drop the oldest receipts that exceed the limits, except those of the versions in `live`."""
+    if len(receipts) <= RECEIPTS_MAX:
+        return receipts
+    repeated = {r.write for r in receipts if r.repeated}
+    free = {False: RECEIPTS_MAX, True: REPEAT_RECEIPTS_MAX}
+    kept: list[Receipt] = []
+    for receipt in reversed(receipts):
+        kind = receipt.write in repeated
+        free[kind] -= 1
+        if free[kind] >= 0 or (receipt.actor, receipt.counter) in live:
+            kept.append(receipt)
+    return tuple(reversed(kept))
+
+
+class ReceiptArchive:
+    """The receipts that records have dropped recently, in memory. When the archive is full, it
+    forgets the oldest receipt of the key that was written least recently.
+    """
+
+    def __init__(self) -> None:
+        self._keys: OrderedDict[bytes, OrderedDict[bytes, Receipt]] = OrderedDict()
+        self._count = 0
+
+    def keep_dropped(self, key: bytes, before: Receipts, after: Receipts) -> None:
+        """Archive the receipts that a key's record lost in a change from `before` to `after`."""
+        if len(before) < RECEIPTS_MAX:
+            return
+        kept = {receipt.write for receipt in after}
+        dropped = {receipt.write: receipt for receipt in before if receipt.write not in kept}
+        if not dropped:
+            return
+        archived = self._keys.setdefault(key, OrderedDict())
+        self._keys.move_to_end(key)
+        self._count += sum(write not in archived for write in dropped)
+        archived.update(dropped)
+        while self._count > ARCHIVED_RECEIPTS_MAX:
+            oldest_key, oldest = next(iter(self._keys.items()))
+            oldest.popitem(last=False)
+            self._count -= 1
+            if not oldest:
+                del self._keys[oldest_key]
+
+    def find(self, key: bytes, receipts: Receipts, write_id: WriteId) -> Receipts:
+        """Return the receipts of a write, from the key's `receipts` or from the archive."""
+        archived = self._keys[key].get(write_id.write) if key in self._keys else None
+        return find_receipts(receipts if archived is None else (*receipts, archived), write_id)
+
+    def reaches_back(self, key: bytes, receipts: Receipts, since: int) -> bool:
+        """Return whether the key's `receipts` and the archive together cover every write since the
+        time `since`. The serials must be consecutive, as those of a master are.
+        """
+        times = {r.serial: r.at for r in (*self._keys.get(key, {}).values(), *receipts)}
+        serial = max(times, default=0)
+        while serial in times and times[serial] >= since:
+            serial -= 1
+        return serial == 0 or serial in times
