@@ -3,7 +3,7 @@
 `Clients` implements retries and timeouts, and a subclass defines the workload. `MixedClients` reads
 and writes keys, `room_clients` sends messages to rooms, and `cluster.experiments.compare.schedules`
 runs one workload on five architectures. A workload runs on any implementation of `Nodes`, whether
-simulated or real.
+simulated or real. `cluster.sim.public_client` replaces the retries with those of the public client.
 
 An operation's outcome is `ok` if any attempt was acknowledged, `failed` if every attempt was
 definitely rejected, and `maybe` otherwise. An acknowledgement counts even if it arrives after the
@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Generic, Literal, Protocol, TypeVar
 
-from msgspec import field
+from msgspec import Struct, field
 
 from cluster.analysis.exports import JepsenEnd, JepsenOp, OpInterval, history_of
 from cluster.analysis.history import ClientOperation, OperationKind, OperationLog, text_of
@@ -84,6 +84,12 @@ class TriedOperation(ClientOperation):
     """Time when the client gave up. It is set only if an acknowledgement arrived later."""
 
 
+class NoResponse(Struct, frozen=True):
+    """The result of an attempt that received no response."""
+
+    kind: Literal["refused", "timeout", "closed"]
+
+
 Tried = TypeVar("Tried", bound=TriedOperation)
 
 
@@ -106,6 +112,10 @@ class Clients(Generic[Tried]):
         self.unanswered = 0
         """Number of attempts without a response, including those that have timed out."""
         self.stopped = False
+        self.public_client: (
+            Callable[[Tried, Request, Random, Callable[[Tried], None]], None] | None
+        ) = None
+        """Function that runs an operation in place of `attempt`, with the public client's logic."""
 
     def stop(self) -> None:
         """Stop starting new operations. Operations in progress continue."""
@@ -154,6 +164,9 @@ class Clients(Generic[Tried]):
         """Send a request, and retry it after failures. `then` is called once, when the request has
         succeeded or can no longer be retried.
         """
+        if self.public_client is not None:
+            self.public_client(operation, request, rng, then)
+            return
 
         def after_attempt(_operation: Tried) -> None:
             may_repeat = operation.repeatable or not operation.unsure
@@ -183,29 +196,39 @@ class Clients(Generic[Tried]):
         """Send a request to one node, without retries. `then` is called once, when the response
         arrives or the request times out.
         """
+        self.send_attempt(name, operation, request, lambda _result: then(operation))
+
+    def send_attempt(
+        self,
+        name: str,
+        operation: Tried,
+        request: Request,
+        then: Callable[[Response | NoResponse], None],
+    ) -> None:
+        """Send a request to one node, and pass the result that the client sees to `then`."""
         finished = False
 
-        def finish() -> None:
+        def finish(result: Response | NoResponse) -> None:
             nonlocal finished
             if not finished:
                 finished = True
-                then(operation)
+                then(result)
 
         def on_timeout() -> None:
             if not finished:
                 self.silent(name)
-                finish()
+                finish(NoResponse("timeout"))
 
         def on_response(response: Response | None) -> None:
             self.unanswered -= 1
             self.on_response(operation, response, attempt_state)
-            finish()
+            finish(NoResponse("closed") if response is None else response)
 
         attempt_state = self.before_request(name, operation)
         operation.tries += 1
         operation.node = NodeId(name)
         if not name or not self.nodes.takes(name):
-            self.nodes.after(REFUSED_US, finish)  # The request was not applied.
+            self.nodes.after(REFUSED_US, lambda: finish(NoResponse("refused")))
             return
         operation.unsure += 1
         self.unanswered += 1
@@ -244,6 +267,8 @@ class KeyOperation(TriedOperation):
     """The record's causal context after the write, as reported by the acknowledgement."""
     proof: tuple[NodeId, ...] = ()
     """The replicas that had persisted the write when it was acknowledged."""
+    timeout_us: int | None = None
+    """The timeout of each attempt, if it differs from that of the other operations."""
 
     @property
     def elements(self) -> tuple[str, ...]:
@@ -315,8 +340,8 @@ class KeyClients(Clients[KeyOperation]):
         self._patience_us = patience_us
         self.listeners: list[AnswerListener] = []
 
-    def timeout_us(self, operation: KeyOperation) -> int:  # noqa: ARG002
-        return self._patience_us
+    def timeout_us(self, operation: KeyOperation) -> int:
+        return operation.timeout_us or self._patience_us
 
     def on_response(
         self,
@@ -346,7 +371,8 @@ class KeyClients(Clients[KeyOperation]):
         op.refused = isinstance(response, Refusal)
         if op.ended and op.outcome == "maybe" and not op.unsure:
             op.outcome = "failed"
-        op.again = op.changes and op.outcome == "ok" and op.unsure > 1
+        if self.public_client is None:  # The public client's attempts are all the same write.
+            op.again = op.changes and op.outcome == "ok" and op.unsure > 1
 
     def _acknowledged(self, op: KeyOperation, values: tuple[str, ...]) -> None:
         if op.outcome != "ok":

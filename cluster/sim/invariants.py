@@ -93,7 +93,7 @@ ViolationCode = Literal[
     "token-of-other-epoch", "token-reused", "token-shared", "room-served-twice",
     "stale-token-answered", "room-not-settled", "wrong-player-count", "score-out-of-range",
     "room-unresponsive", "recovery-late", "key-unreadable", "not-formed",
-    "not-linearizable", "term-shared", "founders-differ",
+    "not-linearizable", "term-shared", "founders-differ", "write-repeated",
 ]  # fmt: skip
 """The way in which an invariant was violated. One invariant can report several codes."""
 
@@ -624,7 +624,9 @@ class TypedValueInvariant(Invariant):
                         op, element, removals.get(element, []), certain_numbers, where
                     )
                 elif op.number in certain_numbers and not any(
-                    self._may_have_seen(removal, op) for removal in removals.get(element, [])
+                    # An acknowledgement describes only one attempt of a repeated request.
+                    max(op.unsure, removal.unsure) > 1 or self._may_have_seen(removal, op)
+                    for removal in removals.get(element, [])
                 ):
                     raise InvariantBrokenError(
                         "exact",
@@ -1005,6 +1007,59 @@ def _superseded(changes: list[KeyOperation]) -> set[int]:
     return superseded
 
 
+class OnceInvariant(Invariant):
+    """Checks that no attempt of an acknowledged write survives a change that had read its value.
+
+    The attempts of a write can have different dots, so the check compares values, which are unique.
+    It applies to the final reads, and to every read from a replica that has both writes. It needs
+    clients that identify their writes, as the public client does.
+    """
+
+    name = "once"
+    _applies = False
+
+    def attach(self, clients: KeyClients) -> None:
+        super().attach(clients)
+        self._applies = clients.public_client is not None
+
+    def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
+        seen = response.versions.context
+        for write, change in self._replaced(op.key, response.versions):
+            if covers(seen, write.after or {}) and covers(seen, change.after or {}):
+                holders = set(write.proof).intersection(response.replicas)
+                if write.ended < change.invoked and holders - set(self.judged.lost(write)):
+                    self._report(write, change, f"read {op.number}")
+
+    def check_key(self, key: str, versions: Versions, where: str) -> None:
+        for write, change in self._replaced(key, versions):
+            if not self.judged.excused(write) and not self.judged.excused(change):
+                self._report(write, change, where)
+
+    def _replaced(self, key: str, versions: Versions) -> list[tuple[KeyOperation, KeyOperation]]:
+        """Return the acknowledged writes in `versions` that an acknowledged change had read, each
+        with that change.
+        """
+        if not self._applies or self.log.updates(key):
+            return []
+        self.checked += 1
+        writes = (self.log.writer(key, value) for value in values_of(versions))
+        return [
+            (write, change)
+            for write in writes
+            if write is not None and write.outcome == "ok"
+            for change in self.log.changes[key]
+            if change.outcome == "ok" and write.number in change.saw
+        ]
+
+    def _report(self, write: KeyOperation, change: KeyOperation, where: str) -> None:
+        raise InvariantBrokenError(
+            self.name,
+            f"{where} shows {write.value} in {write.key}, although the acknowledged {change.kind} "
+            f"{change.number} had read that value; write {write.number} took effect twice",
+            "write-repeated",
+        )
+
+
 REPLICATION_GRACE_US: Final = SECOND
 """Time for the last owner to store a write after it was acknowledged."""
 
@@ -1055,6 +1110,7 @@ INVARIANTS: Final[tuple[type[Invariant], ...]] = (
     IncidentInvariant,
     HistoryInvariant,
     SurvivalInvariant,
+    OnceInvariant,
     OwnerInvariant,
 )
 """All invariants, in the order in which they are checked."""

@@ -23,7 +23,7 @@ READ_SHARE: Final = 0.5
 
 
 class RegisterClients(KeyClients):
-    """Clients that read and overwrite single values. Each operation is attempted once."""
+    """Clients that read and overwrite single values. Only the public client repeats an operation."""
 
     tries_max = 1
 
@@ -55,7 +55,7 @@ class RegisterClients(KeyClients):
 class LinearizabilityInvariant(Invariant):
     """Checks that the history, followed by a final read of every key, is linearizable.
 
-    A lost write violates this invariant.
+    A lost write violates this invariant, and so does a repeated write that takes effect twice.
     """
 
     name = "linearizable"

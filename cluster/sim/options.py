@@ -167,6 +167,10 @@ VOTER_NODES: Final = (3, 3, 5)
 QUORUMS: Final = ((3, 2, 2),) * 6 + ((3, 1, 3), (3, 3, 1), (5, 3, 3))
 """The (N, R, W) settings to choose from, weighted towards the default. All have R + W > N."""
 LOSSY_SCHEDULES: Final[frozenset[FaultsName]] = frozenset({"lossy", "hell"})
+PUBLIC_CLIENT_SCHEDULES: Final[frozenset[FaultsName]] = frozenset(
+    {"pauses", "hangs", "hell", "voters"}
+)
+"""The schedules whose clients use the failover logic of the public client."""
 
 
 class WorldOptions(Struct, frozen=True):
@@ -196,6 +200,8 @@ class WorldOptions(Struct, frozen=True):
     """Average pause between two operations of one client."""
     conditions: LinkConditions
     rooms: RoomsDrawn = NO_ROOMS
+    majority: bool = False
+    """Whether to test the `majority` architecture. The `voters` schedule always does."""
 
     @property
     def gentle(self) -> bool:
@@ -204,10 +210,8 @@ class WorldOptions(Struct, frozen=True):
 
     @property
     def architecture(self) -> ArchitectureConfig:
-        """The architecture of the simulated cluster. It is `masterless`, except that the `voters`
-        fault schedule tests the `majority` architecture.
-        """
-        if self.faults != "voters":
+        """The architecture of the simulated cluster. It is `masterless` or `majority`."""
+        if self.faults != "voters" and not self.majority:
             return DEMO.architecture
         return ArchitectureConfig("majority", tuple(f"n{i}" for i in range(1, self.nodes + 1)))
 
@@ -238,7 +242,7 @@ class WorldOptions(Struct, frozen=True):
             f"seed {self.seed}, faults {self.faults}, {self.nodes} nodes, "
             f"{self.lasting_us / SECOND:g} s of faults"
             + (f", only episodes {','.join(map(str, self.only))}" if self.only is not None else ""),
-            ("architecture majority, " if self.faults == "voters" else "")
+            ("architecture majority, " if self.architecture.kind == "majority" else "")
             + f"N={self.replicas} R={self.read_quorum} W={self.write_quorum}, "
             f"{self.partitions} partitions, evicted after {self.evict_after_us / SECOND:g} s",
             f"at most {self.hints_max} hints per member, {self.hint_batch} per batch, pages "
@@ -259,6 +263,8 @@ def draw_options(
     nodes: int | None = None,
     only: tuple[int, ...] | None = None,
     rooms: int | None = None,
+    *,
+    majority: bool = False,
 ) -> WorldOptions:
     """Derive a simulation's options from its seed. The same arguments always give the same options.
 
@@ -294,7 +300,7 @@ def draw_options(
         sets=rng.randint(1, 3),
         rooms=draw_rooms(seed, rooms, always=faults in REPORTED_FAILURE_NODES),
     )
-    if faults != "voters":
+    if faults != "voters" and not majority:
         return options
     size = nodes or rng.choice(VOTER_NODES)
     return replace(
@@ -308,6 +314,7 @@ def draw_options(
         counters=0,
         sets=0,
         rooms=NO_ROOMS,
+        majority=True,
     )
 
 

@@ -40,7 +40,8 @@ from cluster.sim.invariants import (
     ViolationCode,
 )
 from cluster.sim.majority_invariants import MAJORITY_INVARIANTS, RegisterClients
-from cluster.sim.options import FaultsName, WorldOptions, draw_options
+from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultsName, WorldOptions, draw_options
+from cluster.sim.public_client import PublicClient
 from cluster.sim.room_invariants import RoomsUnderTest
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.simulator import World
@@ -279,6 +280,8 @@ class Trial:
         majority = options.architecture.kind == "majority"
         clients = RegisterClients if majority else MixedClients
         self.clients = clients(self.world, options, self.faults.expected)
+        if options.faults in PUBLIC_CLIENT_SCHEDULES:
+            self.clients.public_client = PublicClient(self.clients, self.world.config).run
         self.rooms = RoomsUnderTest(self.world, options, self.faults.expected, bounds)
         context = InvariantContext(
             self.world,
@@ -376,6 +379,8 @@ class TrialOrder(Struct, frozen=True):
     """Number of rooms, or None to derive it from the seed."""
     between: tuple[int, int] = (0, 0)
     """Start and end index of the inputs to record in the journal. An empty range records none."""
+    majority: bool = False
+    """Whether to test the `majority` architecture."""
 
 
 class TrialAnswer(Struct, frozen=True):
@@ -387,7 +392,13 @@ class TrialAnswer(Struct, frozen=True):
 
 def options_of(order: TrialOrder) -> WorldOptions:
     return draw_options(
-        order.seed, order.faults, order.lasting_us, order.nodes, order.only, rooms=order.rooms
+        order.seed,
+        order.faults,
+        order.lasting_us,
+        order.nodes,
+        order.only,
+        rooms=order.rooms,
+        majority=order.majority,
     )
 
 

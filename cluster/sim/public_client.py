@@ -1,0 +1,125 @@
+"""Sends the operations of simulated clients through the public client's own logic.
+
+`cluster.client.operations` builds each request, `Failover` decides whether and where to repeat it,
+and the HTTP routes translate it for the node. Only the sockets are simulated. An attempt that the
+client abandons stays with its node, as it would in a real socket buffer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Generator
+from random import Random
+from typing import Any, Final, cast
+
+from cluster.api.http import ServedNode
+from cluster.api.routes_kv import context_header
+from cluster.client import operations
+from cluster.client.errors import ClientError
+from cluster.client.failover import Attempt, Failover, Operation
+from cluster.client.protocol import HttpReply, TransportError
+from cluster.config import SECOND, Config
+from cluster.effects import Response
+from cluster.inputs import Request
+from cluster.messages import DeleteRequest, GetRequest, PutRequest, UpdateRequest
+from cluster.sim.clients import KeyClients, KeyOperation, NoResponse
+from cluster.sim.http_routes import serve
+from cluster.store.crdt import CounterAdd, SetAdd, SetRemove
+
+ADDRESSES_MAX: Final = 4
+"""Number of nodes that a client knows for each operation."""
+RETRY_FOR_S: Final = 0.5
+TIMEOUTS_US: Final = (SECOND // 2, SECOND, 3 * SECOND)
+"""The timeouts that an operation chooses from. Short timeouts abandon more attempts."""
+
+
+class _SuspendingNode:
+    """A stand-in for `ServedNode` that suspends a route handler and yields its request."""
+
+    def __init__(self, config: Config) -> None:
+        self.config = config
+
+    def request(self, request: Request, /) -> _Suspension:
+        return _Suspension(request)
+
+
+class _Suspension:
+    def __init__(self, request: Request) -> None:
+        self._request = request
+
+    def __await__(self) -> Generator[Request, Response, Response]:
+        return (yield self._request)
+
+
+class PublicClient:
+    """Runs the operations of `clients` as `Client` and `AsyncClient` do."""
+
+    def __init__(self, clients: KeyClients, config: Config) -> None:
+        self._clients = clients
+        self._node = cast("ServedNode", _SuspendingNode(config))
+
+    def run(
+        self, op: KeyOperation, request: Request, rng: Random, then: Callable[[KeyOperation], None]
+    ) -> None:
+        """Run an operation, and call `then` when the client returns or raises an error."""
+        clients = self._clients
+        names = rng.sample(clients.names, min(ADDRESSES_MAX, len(clients.names)))
+        failover = Failover(tuple(names), RETRY_FOR_S, lambda: clients.now / SECOND, rng.randbytes)
+        steps = _operation(failover, request)
+        op.timeout_us = rng.choice(TIMEOUTS_US)
+        clients.unanswered += 1  # The operation can send another attempt until it ends.
+
+        def advance(result: HttpReply | TransportError | None) -> None:
+            try:
+                step = steps.send(result)
+            except (StopIteration, ClientError):
+                clients.unanswered -= 1
+                if not op.ended:
+                    clients.give_up(op)
+                then(op)
+                return
+            if isinstance(step, Attempt):
+                self._send(op, step, advance)
+            else:
+                clients.nodes.after(int(step * SECOND), lambda: advance(None))
+
+        advance(None)
+
+    def _send(
+        self, op: KeyOperation, attempt: Attempt, then: Callable[[HttpReply | TransportError], None]
+    ) -> None:
+        handler: Coroutine[Any, Any, HttpReply] = serve(self._node, attempt.request)
+
+        def on_result(result: Response | NoResponse) -> None:
+            if isinstance(result, NoResponse):
+                handler.close()
+                sent = result.kind != "refused"
+                then(TransportError(attempt.address, result.kind, OSError(), sent=sent))
+                return
+            try:
+                handler.send(result)
+            except StopIteration as end:
+                then(end.value)
+            else:
+                raise AssertionError("a route handler sent a second request to the node")
+
+        self._clients.send_attempt(attempt.address, op, handler.send(None), on_result)
+
+
+def _operation(nodes: Failover, request: Request) -> Operation[Any]:
+    """Return the client operation that makes a request."""
+    match request:
+        case GetRequest(key):
+            return operations.get(nodes, key, None)
+        case PutRequest(key, value, content_type, context):
+            header = context_header(context) if context else ""
+            return operations.put(nodes, key, value, header, False, False, content_type, None)
+        case DeleteRequest(key, context):
+            return operations.delete(nodes, key, context_header(context), False, None)
+        case UpdateRequest(key, CounterAdd(amount)):
+            return operations.update(nodes, key, "counter", {"add": amount}, None)
+        case UpdateRequest(key, SetAdd(elements)):
+            return operations.update(nodes, key, "set", {"add": elements}, None)
+        case UpdateRequest(key, SetRemove(elements)):
+            return operations.update(nodes, key, "set", {"remove": elements}, None)
+        case _:
+            raise AssertionError(f"no simulated client sends {request}")
