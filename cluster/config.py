@@ -835,7 +835,7 @@ FLAPS_COUNTED_MAX: Final = 64
 """Maximum number of recoveries per member that flap detection remembers."""
 
 
-# --- the overlay experiment (`cluster.experiments.overlay.peer`), which nodes don't run ---------------
+# --- the overlay experiment (`cluster.experiments.overlay`), which nodes don't run ---------------
 
 
 # The sizes and intervals of views and trees are Partisan's defaults. The lengths of random walks

@@ -2,7 +2,7 @@
 
 The parser splits the text into slides and applies the commands in comments (`talk.deck.comments`).
 It reports either the first error or all errors, each with a line number and a suggested correction.
-`talk.deck.grammar.cue_block` parses the blocks, and `talk.deck.slide_draft` assembles each slide. `read_deck`
+`talk.deck.grammar` parses the blocks, and `talk.deck.slide_draft` assembles each slide. `read_deck`
 does no I/O of its own.
 """
 

@@ -1,4 +1,9 @@
-"""The planned duration of each slide, and how far the speaker is ahead or behind."""
+"""The planned duration of each slide, and how far the speaker is ahead or behind.
+
+The elapsed time is compared with either the plan or the median of earlier rehearsals. Slides
+without a planned duration share the remaining time equally. The speaker is behind only after the
+current slide should have ended, and ahead only before it should have started.
+"""
 
 from __future__ import annotations
 

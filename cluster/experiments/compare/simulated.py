@@ -1,11 +1,11 @@
-"""Compares five architectures under the same faults, workload and checks.
+"""Runs the comparison of architectures in a simulation.
 
 `play` runs one architecture under one schedule in a simulation. It starts the cluster, injects the
 planned faults, heals them, reads every key back and evaluates the history. The result depends only
 on the schedule, the seed and the load.
 
-`compare` and `compare_all` collect the results for a schedule. `EXPECTATIONS` lists the results
-that a given fraction of seeds must show. `compare_real` runs the same comparison on real processes.
+`compare` and `compare_all` collect the results for a schedule. The `real` module runs the same
+comparison on real processes.
 """
 
 from __future__ import annotations

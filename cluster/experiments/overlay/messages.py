@@ -23,6 +23,9 @@ class BroadcastMessage(Struct, frozen=True, array_like=True):
     body: bytes = b""
 
 
+# --- HyParView messages ----------------------------------------------------------------------
+
+
 class JoinOverlay(Struct, frozen=True, array_like=True, tag=1):
     """A message in which a new peer asks an existing peer to admit it to the overlay network. The
     existing peer replies with `AcceptLink`, and announces the new peer to others with
@@ -92,6 +95,9 @@ class ShuffleReply(Struct, frozen=True, array_like=True, tag=8):
     names: tuple[PeerId, ...]
 
 
+# --- Plumtree and flooding messages ----------------------------------------------------------
+
+
 class EagerPush(Struct, frozen=True, array_like=True, tag=9):
     """A message that carries a complete broadcast to a neighbour in the broadcast tree. If the
     neighbour already has the broadcast, it replies with `Prune`.
@@ -147,6 +153,9 @@ OverlayMessage = ViewMessage | TreeMessage | FloodCopy
 
 OverlayTimer = tuple[str, Dot | None]
 """A timer's kind, and the broadcast that it refers to, if any."""
+
+
+# --- effects that the state machines return --------------------------------------------------
 
 
 class SendToPeer(Struct, frozen=True):

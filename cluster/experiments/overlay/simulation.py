@@ -1,15 +1,8 @@
 """A simulation of a thousand overlay peers that measures the cost and reliability of broadcasts.
 
-`OverlayWorld` is lighter than `cluster.sim.simulator`, which simulates complete nodes with disks and
-clocks. It has only an event queue, links with delay and jitter, and peer failures.
-
-`BroadcastRecorder` records when each peer received a broadcast, and from which peer
-(`BroadcastTrace`). `QuestionRound` has peers answer each other's questions, and counts the answers
-that are read before their question. `run_overlay` runs all of this in one simulation, so the talk
-shows the same data that the `full-mesh` pair checks.
-
-The results depend only on the seed, because all randomness comes from named streams and peers are
-named in order of creation.
+`run_overlay` traces the broadcasts and runs the questions in one simulation, so the talk shows the
+same data that the `full-mesh` pair checks. The results depend only on the seed, because all
+randomness comes from named streams and peers are named in order of creation.
 """
 
 from __future__ import annotations

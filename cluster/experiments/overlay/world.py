@@ -1,4 +1,8 @@
-"""A lightweight simulator for overlay peers: an event queue, delayed links and peer failures."""
+"""A simulator for overlay peers.
+
+`OverlayWorld` is lighter than `cluster.sim.simulator`, which simulates complete nodes with disks and
+clocks. It has only an event queue, links with delay and jitter, and peer failures.
+"""
 
 from __future__ import annotations
 

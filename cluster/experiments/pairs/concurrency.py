@@ -1,4 +1,8 @@
-"""Small models of a quiz room with an actor, channels, transactions or no synchronization."""
+"""Models of a quiz room with an actor, channels, transactions or no synchronization.
+
+These models are separate from the cluster's rooms, which are actors (`cluster.rooms.runner`). A
+slide shows the source of each `heart` method.
+"""
 
 from __future__ import annotations
 

@@ -8,9 +8,6 @@ total that differs from the sum of the scores (a torn read).
 An actor, channels and transactional memory all produce correct scores and no torn reads. They
 differ in how they handle contention: messages queue in the actor's mailbox, senders block on a
 channel, and transactions retry.
-
-These rooms are small models that are separate from the cluster's rooms, which are actors
-(`cluster.rooms.runner`). A slide shows the source of each `heart` method.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Parser for conditions: `MEASURE [ARG ...] (> | >= | < | <= | =) BOUND [UNIT]`."""
+"""Parser for conditions: `MEASURE [ARG ...] (> | >= | < | <= | =) BOUND [UNIT]`.
+
+The parser needs only a measure's name, argument names and unit, so it doesn't import
+`talk.stage.measures`.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Parser for the contents of `live`, `cue` and `claim` blocks.
+"""Parser for `cue` blocks: cluster requirements, triggers and steps.
 
-Error messages suggest a correction. `talk.deck.slide_draft` checks whether the nodes that a block
-refers to exist on the slide.
+`talk.deck.slide_draft` checks whether the nodes that a block refers to exist on the slide.
 """
 
 from __future__ import annotations
@@ -55,10 +54,6 @@ from talk.deck.vocabulary import (
     VERBS,
     Verb,
 )
-
-# The parser needs only a measure's name, argument names and unit, so it doesn't import
-# `talk.stage.measures`.
-
 
 CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
 """Keywords of the cue steps that don't act on the cluster."""
@@ -156,7 +151,7 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
     return CueBlock(Cue(trigger, tuple(steps), alias, line), need)
 
 
-# --- cues: cluster requirements and triggers -------------------------------------------------------------
+# --- cluster requirements and triggers -------------------------------------------------------------
 
 
 def _is_need(words: list[DeckWord]) -> bool:
@@ -257,7 +252,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
             )
 
 
-# --- cues: steps -----------------------------------------------------------------------------------------
+# --- steps -----------------------------------------------------------------------------------------
 
 
 def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:

@@ -12,7 +12,7 @@
 #   break NODE        break the link between n1 and NODE
 #   begin             restore the initial state
 #
-# The script prints one event per line, which `talk.stage.beam` parses:
+# The script prints one event per line, which `talk.stage.beam.reader` parses:
 #
 #   up RELEASE ELIXIR TICK    the nodes are ready; TICK is net_ticktime in seconds
 #   pid NUMBER, gone NUMBER   an operating system process has started or exited

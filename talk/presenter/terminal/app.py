@@ -1,9 +1,4 @@
-"""The terminal presenter view: notes, current slide, cues, claims, pace and recovery shortcuts.
-
-A terminal of at least 100 columns and 30 rows gets the full two-column layout. A smaller one
-prioritizes notes, cues and claims. Whenever lines don't fit, the view shows how many are hidden.
-The notes can be scrolled.
-"""
+"""The Textual app of the terminal presenter view, and its keyboard shortcuts."""
 
 from __future__ import annotations
 

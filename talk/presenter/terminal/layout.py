@@ -1,4 +1,9 @@
-"""The two layouts of the terminal presenter view."""
+"""The two layouts of the terminal presenter view.
+
+A terminal of at least 100 columns and 30 rows gets the full two-column layout. A smaller one
+prioritizes notes, cues and claims. Whenever lines don't fit, the view shows how many are hidden.
+The notes can be scrolled.
+"""
 
 from __future__ import annotations
 

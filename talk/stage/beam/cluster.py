@@ -1,7 +1,6 @@
-"""Three real BEAM nodes that run the talk's Elixir code (`demo/stage.exs`) for comparison.
+"""A common interface to real and recorded BEAM nodes.
 
-Each line of their output is converted to facts, so the talk's diagrams and measures work for them
-too. If Elixir isn't installed, or the talk is checked in virtual time, a recorded run is replayed
+If Elixir isn't installed, or the talk is checked in virtual time, a recorded run is replayed
 instead and labeled as such.
 """
 

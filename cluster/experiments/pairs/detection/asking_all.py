@@ -1,4 +1,13 @@
-"""Pair 17."""
+"""Pair 17: the load of failure detection per node, with 8 and with 16 nodes.
+
+In the wrong variant, every node pings every other node in each period, so each new member adds a
+ping and an ack to every node's load. In the right variant, SWIM, each node pings one member per
+period, so its load doesn't depend on the cluster size.
+
+Both variants also gossip, exchange membership views and run anti-entropy, and all messages are
+counted on arrival. At the end, one machine loses power, to show that one ping per period still
+detects a failure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,16 @@
-"""Pair 3."""
+"""Pair 3: the detection times of four kinds of failure.
+
+When a process is killed, its kernel closes its connections and refuses new ones, which is
+evidence of a crash. A paused process, a partitioned node and a machine without power all just
+stop responding, and cannot be distinguished from outside.
+
+The wrong variant uses one timeout for all four, by making `crash_suspicion_us` as long as a
+normal suspicion. The right variant uses a shorter suspicion after a refused connection. It still
+waits briefly, because the process may have restarted.
+
+Times are measured from the fault until the first and the last survivor marks n3 as dead. For one
+seed, every fault is injected at the same random point in a probe period.
+"""
 
 from __future__ import annotations
 

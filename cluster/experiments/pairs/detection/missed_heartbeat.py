@@ -1,5 +1,11 @@
-"""Do/don't pairs about failure detection: suspicion, indirect probes, crash detection and probe
-load.
+"""Pair 1: a process is paused for two seconds, with and without a suspicion period.
+
+In the wrong variant, a node that doesn't respond within one probe period (300 ms) is marked as
+dead and removed from the ring. In the right variant, which is the demo's configuration, a suspect
+has a few seconds to refute the suspicion with a higher incarnation, and keeps its partitions.
+
+Both variants use indirect probes, which don't help because a paused process responds to no node.
+A replica counts as moved when it is written to a disk that didn't have it before.
 """
 
 from __future__ import annotations
@@ -24,15 +30,6 @@ from cluster.experiments.pairs.model import (
 from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
 from cluster.sim.simulator import Host
-
-# --- pair 1: a process is paused for two seconds, with and without a suspicion period -------------
-#
-# In the wrong variant, a node that doesn't respond within one probe period (300 ms) is marked as
-# dead and removed from the ring. In the right variant, which is the demo's configuration, a suspect
-# has a few seconds to refute the suspicion with a higher incarnation, and keeps its partitions.
-#
-# Both variants use indirect probes, which don't help because a paused process responds to no node.
-# A replica counts as moved when it is written to a disk that didn't have it before.
 
 STOPPED: Final = NodeId("n3")
 KEYS: Final = 1_000
@@ -202,39 +199,3 @@ MISSED_HEARTBEAT: Final = Pair(
     "Do mark it as suspect, and give it time to refute.",
     run_missed_heartbeat,
 )
-
-
-# --- pair 2: a broken link between n1 and n2, with and without indirect probes --------------------
-#
-# The wrong variant uses only direct probes, and marks a node as dead after one missed probe. An
-# intermediate variant adds a suspicion period, so the suspect refutes repeatedly while the link
-# stays broken. The right variant asks three other nodes to probe the target (SWIM's ping-req), and
-# raises no suspicion at all.
-#
-# Acks are counted on arrival. An ack is direct if the target itself sent it, and indirect
-# otherwise.
-
-
-# --- pair 3: the detection times of four kinds of failure -----------------------------------------
-#
-# When a process is killed, its kernel closes its connections and refuses new ones, which is
-# evidence of a crash. A paused process, a partitioned node and a machine without power all just
-# stop responding, and cannot be distinguished from outside.
-#
-# The wrong variant uses one timeout for all four, by making `crash_suspicion_us` as long as a
-# normal suspicion. The right variant uses a shorter suspicion after a refused connection. It still
-# waits briefly, because the process may have restarted.
-#
-# Times are measured from the fault until the first and the last survivor marks n3 as dead. For one
-# seed, every fault is injected at the same random point in a probe period.
-
-
-# --- pair 17: the load of failure detection per node, with 8 and with 16 nodes --------------------
-#
-# In the wrong variant, every node pings every other node in each period, so each new member adds a
-# ping and an ack to every node's load. In the right variant, SWIM, each node pings one member per
-# period, so its load doesn't depend on the cluster size.
-#
-# Both variants also gossip, exchange membership views and run anti-entropy, and all messages are
-# counted on arrival. At the end, one machine loses power, to show that one ping per period still
-# detects a failure.

@@ -1,4 +1,13 @@
-"""Pair 2."""
+"""Pair 2: a broken link between n1 and n2, with and without indirect probes.
+
+The wrong variant uses only direct probes, and marks a node as dead after one missed probe. An
+intermediate variant adds a suspicion period, so the suspect refutes repeatedly while the link
+stays broken. The right variant asks three other nodes to probe the target (SWIM's ping-req), and
+raises no suspicion at all.
+
+Acks are counted on arrival. An ack is direct if the target itself sent it, and indirect
+otherwise.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""Pair 11."""
+"""Pair 11: repair after an old backup overwrites 10 of 1,000 keys.
+
+No write failed, so there are no hints, and all checksums are valid, so the disk reports no error.
+In the wrong variant, anti-entropy is disabled, and the ten replicas stay stale until a client
+reads them. In the right variant, nodes compare the roots and then the leaves of their hash trees,
+and send little more than the keys that differ. Each key has two other owners, so two exchanges
+may find the same key concurrently.
+
+Traffic is counted on arrival from the restart onwards. It consists of the keys listed for
+differing leaves, and the records sent. Leaf sizes are counted on the disks.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""Pair 10."""
+"""Pair 10: writes while one of three owners is down, with a strict and a sloppy quorum.
+
+The wrong variant requires all three primary owners for every write (`pw=3`). While one is down,
+every write times out with an unknown outcome. The right variant uses the demo's sloppy quorum
+with W=2. A fallback node stores a hint and delivers it when the owner returns. Anti-entropy is
+disabled in both variants, so only hints can repair the owner.
+
+The writes start at the moment of the kill, before any node has detected it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,16 @@
-"""Pair 12."""
+"""Pair 12: five clients add to one set concurrently while one clock is five seconds fast.
+
+The wrong variant stores the set as one last-write-wins value (`LwwSet`). Each client reads the
+set, adds an element and writes it back. Any write between that read and write is silently lost.
+The clock skew determines only which writes are lost, as a second run with synchronized clocks
+shows.
+
+The right variant sends only the added element (`SetAdd`, an add-wins set with dots). It needs no
+clock and no prior read.
+
+No message is lost and no node is down. An addition counts once it is acknowledged, and survives
+if every node returns it at the end.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""Do/don't pairs about replication: write quorums, sloppy quorums, anti-entropy and merging."""
+"""Pair 9: acknowledged writes after the loss of a disk, with W=1 and W=2.
+
+One node is partitioned from the others, and receives writes for keys that it owns. It is then
+killed and its disk is wiped. With W=1, the node has acknowledged the writes on its own. With W=2,
+it reports "maybe written" after its deadline, and the client retries on another node.
+
+Both variants use the same seed and faults, and differ only in W. The final reads use R=2, after
+the cluster has recovered.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +36,6 @@ from cluster.store.ring import partition_of
 
 KEYS: Final = 100
 
-# --- pair 9: acknowledged writes after the loss of a disk, with W=1 and W=2 -----------------------
-#
-# One node is partitioned from the others, and receives writes for keys that it owns. It is then
-# killed and its disk is wiped. With W=1, the node has acknowledged the writes on its own. With W=2,
-# it reports "maybe written" after its deadline, and the client retries on another node.
-#
-# Both variants use the same seed and faults, and differ only in W. The final reads use R=2, after
-# the cluster has recovered.
 
 KILL_AFTER_US: Final = 2_800 * MS
 """Microseconds from the partition to the kill. This covers a node's 2 s deadline and one retry on
@@ -172,39 +172,3 @@ WRITE_ONE: Final = Pair(
     "Do use write and read quorums with R + W > N.",
     run_write_one,
 )
-
-
-# --- pair 10: writes while one of three owners is down, with a strict and a sloppy quorum ---------
-#
-# The wrong variant requires all three primary owners for every write (`pw=3`). While one is down,
-# every write times out with an unknown outcome. The right variant uses the demo's sloppy quorum
-# with W=2. A fallback node stores a hint and delivers it when the owner returns. Anti-entropy is
-# disabled in both variants, so only hints can repair the owner.
-#
-# The writes start at the moment of the kill, before any node has detected it.
-
-
-# --- pair 11: repair after an old backup overwrites 10 of 1,000 keys ------------------------------
-#
-# No write failed, so there are no hints, and all checksums are valid, so the disk reports no error.
-# In the wrong variant, anti-entropy is disabled, and the ten replicas stay stale until a client
-# reads them. In the right variant, nodes compare the roots and then the leaves of their hash trees,
-# and send little more than the keys that differ. Each key has two other owners, so two exchanges
-# may find the same key concurrently.
-#
-# Traffic is counted on arrival from the restart onwards. It consists of the keys listed for
-# differing leaves, and the records sent. Leaf sizes are counted on the disks.
-
-
-# --- pair 12: five clients add to one set concurrently while one clock is five seconds fast -------
-#
-# The wrong variant stores the set as one last-write-wins value (`LwwSet`). Each client reads the
-# set, adds an element and writes it back. Any write between that read and write is silently lost.
-# The clock skew determines only which writes are lost, as a second run with synchronized clocks
-# shows.
-#
-# The right variant sends only the added element (`SetAdd`, an add-wins set with dots). It needs no
-# clock and no prior read.
-#
-# No message is lost and no node is down. An addition counts once it is acknowledged, and survives
-# if every node returns it at the end.

@@ -1,0 +1,12 @@
+"""Records a run of the BEAM nodes: `python -m talk.stage.beam > talk/elixir/recorded.txt`."""
+
+import asyncio
+import sys
+
+from talk.stage.beam.processes import is_elixir_installed
+from talk.stage.beam.recorder import record
+
+if __name__ == "__main__":
+    if not is_elixir_installed():
+        sys.exit("recording requires Elixir (mix) and Erlang")
+    asyncio.run(record())
