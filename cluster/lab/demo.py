@@ -422,5 +422,5 @@ class UpCommand:
 def _format_ready(ready: Ready, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
-    addresses = f"window http://{ready.window}  gossip {ready.gossip}"  # verbatim
+    addresses = f"http   http://{ready.window}  gossip {ready.gossip}"  # verbatim
     return f"{ready.name}  {addresses}  pid {ready.pid}"  # verbatim

@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import socket
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -14,6 +16,7 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.inputs import DrainCommand
+from cluster.lab.demo import Ready, _format_ready
 from cluster.membership.members import NodeId
 from cluster.store.ring import PlanError
 from tests.cli.scenarios import (
@@ -264,3 +267,10 @@ def test_output_contains_its_phrases(scenario: str) -> None:
     render, phrases = WORDING[scenario]
     text = "\n".join(render())
     assert [phrase for phrase in phrases if phrase not in text] == [], text
+
+
+def test_up_prints_the_line_that_the_readme_shows() -> None:
+    fields = {"name": "n1", "pid": 27750, "gossip": "127.0.0.1:57396", "window": "127.0.0.1:45083"}
+    line = _format_ready(msgspec.convert(fields | {"data": "", "epoch": 1}, Ready), json=False)
+    assert line == "n1  http   http://127.0.0.1:45083  gossip 127.0.0.1:57396  pid 27750"
+    assert line in (Path(__file__).parents[2] / "README.md").read_text("utf-8")

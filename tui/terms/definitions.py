@@ -107,7 +107,7 @@ TERMS: Final = (
     Term("HTTP address", ("window", "HTTP API", "HTTP"),
          "The host and port at which a node serves requests from clients, as opposed to the gossip address "
          "that its peers use.",
-         "Commands take the HTTP address of any node. The output of `up` and some JSON fields label it `window`.",
+         "Commands take the HTTP address of any node. The output of `up` labels it `http`, and some JSON fields call it `window`.",
          ("node", "gossip"), None, "reference/http-api"),
     Term("idempotent", ("idempotence", "idempotency"),
          "An operation is idempotent if repeating it has no further effect. Only then is it safe to retry "

@@ -14,7 +14,6 @@ from tui.cli.http_requests import cluster_view, send_command, send_request
 from tui.cli.options import ADDRESS_HELP, add_address
 from tui.cli.output import discard, say, show
 from tui.cli.parser import Commands, Parser, run_async
-from tui.dashboard.link_faults import LinkFaults
 
 if TYPE_CHECKING:
     from tui.dashboard.link_faults import LinkFaults
@@ -146,13 +145,14 @@ def _inject(
     the request is rejected, the command exits with status 2.
     """
     from cluster.lab.lab_facts import LabError
+    from tui.dashboard import link_faults
 
     at, prog = args.at, args.prog
     view, _ = cluster_view(at)
 
     async def act() -> int:
         heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"
-        return show([await action(LinkFaults(lambda: view, undo_hint=heal), view)])
+        return show([await action(link_faults.LinkFaults(lambda: view, undo_hint=heal), view)])
 
     try:
         return run_async(act())
