@@ -1,4 +1,4 @@
-"""Terminal output of `sim --check`: the options, progress, a summary and the command that
+"""`sim --check`: runs simulations, checks their invariants, and reports progress and the command that
 reproduces a failure.
 
 With `--json`, standard output contains only the JSON document, and all other output goes to
@@ -188,17 +188,17 @@ def trial(
     finally:
         if worker is not None:
             worker.stop()
-    output.say(_summary(result, took_s))
+    output.say(summary_line(result, took_s))
     if files.elle:
         output.say(*write_histories(files.elle, simulation))
     if files.shiviz:
         output.say(*write_trace(files.shiviz, options))
     if difference is not None:
-        output.say(*_difference_lines(difference, command(output.prog, order)))
+        output.say(*difference_lines(difference, command(output.prog, order)))
     shortest = (order, result)
     if result.broken is not None:
         shortest = _report_failure(output, order, result, shrink=shrink)
-    output.document(_document(output.prog, result, took_s, difference, shortest))
+    output.document(trial_document(output.prog, result, took_s, difference, shortest))
     return result.broken is None and difference is None
 
 
@@ -225,7 +225,7 @@ def _write_history(path: str, simulation: Trial) -> None:
     _save(Path(path), "".join(json.dumps(row) + "\n" for row in rows))
 
 
-def _summary(result: Result, took_s: float) -> str:
+def summary_line(result: Result, took_s: float) -> str:
     check_count = sum(result.checked.values())
     verdict = (
         f"{check_count:,} checks passed" if result.broken is None else "an invariant was violated"
@@ -275,11 +275,11 @@ def _report_failure(
         order, result = search.search()
         order = replace(order, nodes=result.options.nodes, rooms=result.options.rooms.count)
         output.say("", f"shortest failing run found in {search.tries} attempts:")
-    output.say(*_trace_lines(result), "", f"to reproduce: {command(output.prog, order)}")
+    output.say(*trace_lines(result), "", f"to reproduce: {command(output.prog, order)}")
     return order, result
 
 
-def _trace_lines(result: Result) -> list[str]:
+def trace_lines(result: Result) -> list[str]:
     broken = result.broken
     assert broken is not None
     lines = [f"  {line}" for line in result.options.lines()]
@@ -300,7 +300,7 @@ def _fact_line(fact: Fact) -> str:
     return f"  {(fact.at - START) / SECOND:9.3f}  {fact.node:4} {event.text}" if event else ""
 
 
-def _difference_lines(difference: RunDifference, command_line: str) -> list[str]:
+def difference_lines(difference: RunDifference, command_line: str) -> list[str]:
     return [
         "",
         f"not deterministic: digests {difference.digests[0]} and {difference.digests[1]}; the two "
@@ -311,7 +311,7 @@ def _difference_lines(difference: RunDifference, command_line: str) -> list[str]
     ]
 
 
-def _document(
+def trial_document(
     prog: str,
     result: Result,
     took_s: float,
@@ -381,7 +381,7 @@ def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bo
                 done += 1
                 messages += answer.result.messages
                 virtual += answer.result.virtual_us
-                if (reason := _failure_reason(answer, difference)) is not None:
+                if (reason := failure_reason(answer, difference)) is not None:
                     command_line = command(output.prog, order)
                     failures.append({"seed": order.seed, "why": reason, "command": command_line})
                     output.say(f"seed {order.seed} failed ({reason})", f"  {command_line}")
@@ -412,7 +412,7 @@ def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bo
     return not failures
 
 
-def _failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:
+def failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:
     if (broken := answer.result.broken) is not None:
         return f"{broken.judge}: {broken.sentence}"
     return None if difference is None else "two runs of the same seed produced different results"
