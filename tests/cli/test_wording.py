@@ -271,6 +271,6 @@ def test_output_contains_its_phrases(scenario: str) -> None:
 
 def test_up_prints_the_line_that_the_readme_shows() -> None:
     fields = {"name": "n1", "pid": 27750, "gossip": "127.0.0.1:57396", "window": "127.0.0.1:45083"}
-    line = _format_ready(msgspec.convert(fields | {"data": "", "epoch": 1}, Ready), json=False)
+    line = _format_ready(msgspec.convert(fields | {"data": ""}, Ready), json=False)
     assert line == "n1  http   http://127.0.0.1:45083  gossip 127.0.0.1:57396  pid 27750"
     assert line in (Path(__file__).parents[2] / "README.md").read_text("utf-8")
