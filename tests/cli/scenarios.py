@@ -23,8 +23,8 @@ from tests.world import World
 from tui.cli.cluster_queries import NodeRecords
 from tui.cli.commands.flow import pipeline_request
 from tui.cli.errors import CommandError, CommandErrorKind
-from tui.cli.text.incidents_text import IncidentsDocument, incidents
-from tui.cli.text.rooms_text import RoomsReport, rooms
+from tui.cli.text.incidents import IncidentsDocument, incidents
+from tui.cli.text.rooms import RoomsReport, rooms
 from tui.fold.fold import fold
 from tui.view.model import LAB, OBSERVER, ClusterView
 

@@ -39,20 +39,15 @@ from tests.tui.story import (
     view_at,
 )
 from tui.cli.cluster_queries import NodeRecords
-from tui.cli.commands.kv import KvResponse, kv_notes
 from tui.cli.errors import CommandError
 from tui.cli.http_requests import send_request
-from tui.cli.text.flow_text import PipelineWatch, merge_flows
-from tui.cli.text.incidents_text import incidents, incidents_text
-from tui.cli.text.partitions_text import (
-    forget_preview,
-    plan_for,
-    plan_text,
-    transfers,
-    transfers_text,
-)
-from tui.cli.text.rooms_text import explain_missing_rooms, rooms_text
-from tui.cli.text.status_text import status, status_text
+from tui.cli.text.flow import PipelineWatch, merge_flows
+from tui.cli.text.incidents import incidents, incidents_text
+from tui.cli.text.kv import KvResponse, kv_notes
+from tui.cli.text.partitions import forget_preview, plan_for, plan_text, transfers, transfers_text
+from tui.cli.text.rooms import explain_missing_rooms, rooms_text
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.status.health.restarts import restart_blocker
 from tui.view.model import NodeView
 

@@ -27,9 +27,9 @@ from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.fold.fold import fold
 from tui.names import ScreenName
+from tui.recording.live_buffer import LiveBuffer
 from tui.recording.reader import Recording
 from tui.recording.rec_format import TimelineStatus
-from tui.recording.timeline import LiveBuffer
 from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
 from tui.sources.simulated_keys import as_copies, with_result

@@ -13,7 +13,7 @@ from msgspec import inspect as types
 from cluster.findings import AlarmCode, NoticeCode, StatementCode
 from tests.docs.markdown import page, table
 from tui.cli import errors
-from tui.cli.text import status_text
+from tui.cli.text.status_report import UNANSWERED, Status
 from tui.status.health.causes import Cause
 
 TEXT = tomllib.loads(Path(__file__).with_name("status_text.toml").read_text("utf-8"))
@@ -94,13 +94,13 @@ def render() -> str:
         EXIT_NOTES,
         _codes("Code", "alarm", get_args(AlarmCode)),
         UNREACHABLE,
-        _codes("Code", "unreachable", status_text.UNANSWERED),
+        _codes("Code", "unreachable", UNANSWERED),
         SUBCODES,
         _codes("Subcode", "subcode", get_args(Cause)),
         NOTICES,
         _codes("Code", "notice", sorted((*get_args(NoticeCode), *get_args(StatementCode)))),
         FIELDS,
-        *_objects("status", msgspec.inspect.type_info(status_text.Status), set()),
+        *_objects("status", msgspec.inspect.type_info(Status), set()),
     )
 
 

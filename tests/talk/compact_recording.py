@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from talk.cli import BUNDLED_DECK
 from talk.stage.recorded import read_visits
-from tui.recording.reader import RecordReader
 from tui.recording.rec_format import (
     MAGIC,
     VIEW_FACTS,
@@ -25,6 +24,7 @@ from tui.recording.rec_format import (
     RecordedMark,
     RecordingHeader,
 )
+from tui.recording.scan import RecordReader
 from tui.recording.timeline import read_view
 from tui.recording.writer import Writer
 from tui.view.model import ClusterView

@@ -15,7 +15,8 @@ from tui.fold.fold import fold
 from tui.footer import fit_actions, footer_actions
 from tui.keys import KEYS
 from tui.names import ScreenName
-from tui.recording.timeline import LiveBuffer, TimelineView
+from tui.recording.live_buffer import LiveBuffer
+from tui.recording.playback import TimelineView
 from tui.scene import Scene
 from tui.view.model import ClusterView
 

@@ -11,7 +11,14 @@ from tui import app
 from tui.dashboard import actions, compare_player, pointer, saving
 from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED
 from tui.dashboard.shortcuts import NOTHING_TO_COPY
-from tui.recording import timeline
+from tui.recording.playback import (
+    EARLIEST_FACT,
+    EARLIEST_MOMENT,
+    LATEST_FACT,
+    MARKED_LIVE,
+    NO_EARLIER_MARK,
+    NO_LATER_MARK_LIVE,
+)
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.rec_format import MAGIC
 from tui.web import options
@@ -33,12 +40,12 @@ NOTICES = [
     (options.TOKEN_REQUIRED_NOTICE, "This page is read-only."),
     (pointer.NO_WAY_BACK, "There is no link to return from."),
     (saving.ALREADY_RECORDED, "This is already a recording."),
-    (timeline.EARLIEST_FACT, "This is the earliest fact"),
-    (timeline.EARLIEST_MOMENT, "This is the start of the history."),
-    (timeline.LATEST_FACT, "This is the latest fact"),
-    (timeline.MARKED_LIVE, "Mark added."),
-    (timeline.NO_EARLIER_MARK, "No earlier mark"),
-    (timeline.NO_LATER_MARK_LIVE, "No later mark"),
+    (EARLIEST_FACT, "This is the earliest fact"),
+    (EARLIEST_MOMENT, "This is the start of the history."),
+    (LATEST_FACT, "This is the latest fact"),
+    (MARKED_LIVE, "Mark added."),
+    (NO_EARLIER_MARK, "No earlier mark"),
+    (NO_LATER_MARK_LIVE, "No later mark"),
 ]
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from cluster.analysis.incident_stages import Incident
 from cluster.findings import Finding
-from tui.cli.text.status_text import status, status_text, to_json
+from tui.cli.text.layout import to_json
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.status.health.findings import findings
 from tui.view.model import ClusterView
 

@@ -17,7 +17,7 @@ from tui.cli.parser import Parser, Run
 from tui.engines.registry import ENGINES, SecretFileOption, examples
 
 if TYPE_CHECKING:
-    from tui.cli.text.live_text import LogFile
+    from tui.cli.plain_log import LogFile
     from tui.draw.themes import AppearanceOptions
     from tui.web.dashboard_page import DashboardPage
 
@@ -150,7 +150,7 @@ def add_log(word: Parser) -> None:
 def log_of(args: argparse.Namespace) -> LogFile | None:
     if not args.log:
         return None
-    from tui.cli.text.live_text import LogFile as Log
+    from tui.cli.plain_log import LogFile as Log
 
     try:
         return Log(args.log)

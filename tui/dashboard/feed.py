@@ -12,7 +12,8 @@ from cluster.facts import Fact
 from cluster.runtime import clock
 from tui.fold.fold import fold
 from tui.names import Action
-from tui.recording.timeline import FactTimeline, TimelineView
+from tui.recording.playback import TimelineView
+from tui.recording.timeline import FactTimeline
 from tui.view.model import ClusterView, Simulated
 
 Now = Callable[[ClusterView], int]

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from tui.draw.frame import Button, Frame, Hit, Jump, TimeRange, WordToExplain
 from tui.names import Action, ScreenName
-from tui.recording.timeline import Player
+from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
 from tui.status.details.key_detail import KEY_TARGET, key_in_facts
 from tui.status.stories.story import StoryTopic

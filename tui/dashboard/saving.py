@@ -21,7 +21,7 @@ from tui.view.format import elapsed
 from tui.view.model import ClusterView
 
 if TYPE_CHECKING:
-    from tui.recording.timeline import LiveBuffer
+    from tui.recording.live_buffer import LiveBuffer
 
 PIECES_PER_STEP: Final = 64
 """Number of pieces of the live buffer, about 1 MB, that are written before yielding to the event

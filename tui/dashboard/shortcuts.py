@@ -25,7 +25,7 @@ from tui.dashboard.slow_replay import SlowReplay
 from tui.dashboard.state import DashboardState
 from tui.keys import BY_ACTION, Host, offered, start_target
 from tui.names import SCREEN_TITLES, Action
-from tui.recording.timeline import Move
+from tui.recording.playback import Move
 
 NOTHING_TO_COPY: Final = "Nothing is selected. Press ↓ to select a node."
 MOVES: Final[dict[Action, Move]] = {move: move for move in get_args(Move)}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.recording.timeline import Player, TimelineView
+from tui.recording.playback import Player, TimelineView
 from tui.status.stories.last_failure import FAILURE_MARKS, last_failure
 from tui.view.model import ClusterView
 

@@ -12,7 +12,7 @@ from cluster.config import DEMO
 from cluster.streams.pipeline import FlowSpec, invalid_reason
 from tests.cli.scenarios import called, quiz, stage_reply
 from tui.cli.commands.flow import pipeline_request
-from tui.cli.text.flow_text import PipelineWatch, merge_flows, queued_items, stalled_pipelines
+from tui.cli.text.flow import PipelineWatch, merge_flows, queued_items, stalled_pipelines
 
 
 def test_options_produce_a_valid_pipeline() -> None:

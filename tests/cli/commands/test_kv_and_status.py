@@ -20,9 +20,12 @@ from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import http_requests
 from tui.cli.argument_types import address
-from tui.cli.commands.kv import KvResponse, kv_notes, kv_value, update_body
+from tui.cli.commands.kv import update_body
 from tui.cli.output import show, warn
-from tui.cli.text.status_text import status, status_text, to_json
+from tui.cli.text.kv import KvResponse, kv_notes, kv_value
+from tui.cli.text.layout import to_json
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.view.model import NodeView
 
 

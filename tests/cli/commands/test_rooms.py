@@ -17,7 +17,8 @@ from tests.cli.scenarios import N1, N2, N10, judged, missing, place
 from tests.cli.test_invocation import run
 from tui.cli.argument_types import ROOM_NAME
 from tui.cli.commands.rooms import ROOM_ENDS
-from tui.cli.text.rooms_text import (
+from tui.cli.text.layout import to_json
+from tui.cli.text.rooms import (
     RoomReply,
     explain_missing_rooms,
     find_duplicate_rooms,
@@ -27,7 +28,6 @@ from tui.cli.text.rooms_text import (
     rooms,
     rooms_text,
 )
-from tui.cli.text.status_text import to_json
 
 
 def test_cluster_without_rooms_is_healthy() -> None:

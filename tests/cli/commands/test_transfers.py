@@ -12,7 +12,7 @@ from cluster.store.ring import PlanError
 from tests.cli.scenarios import view_of
 from tests.store.test_transfers import loaded, running, slow
 from tests.world import World
-from tui.cli.text.partitions_text import (
+from tui.cli.text.partitions import (
     forget_preview,
     forget_preview_text,
     plan_document,
@@ -21,7 +21,7 @@ from tui.cli.text.partitions_text import (
     transfers,
     transfers_text,
 )
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.fold.fold import fold
 
 N4, N5 = NodeId("n4"), NodeId("n5")

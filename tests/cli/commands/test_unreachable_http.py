@@ -15,7 +15,8 @@ from tests.tui.story import DEAD, QUIET, table, view_at
 from tui.cli import cluster_queries
 from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError, NoAnswerError
-from tui.cli.text.status_text import status, status_text
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.status.health.checks import api_failure_text
 from tui.status.health.verdict import verdict
 

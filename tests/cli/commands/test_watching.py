@@ -12,7 +12,7 @@ from tests.tui.story import DEAD, QUIET, view_at
 from tui.cli.commands import inspection
 from tui.cli.errors import EXIT_UNREACHABLE, CommandError, NoAnswerError
 from tui.cli.http_requests import FailoverAddresses
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 
 
 @pytest.fixture(autouse=True)

@@ -10,9 +10,10 @@ from cluster.observed import SystemTraits
 from cluster.snapshot import HintCount
 from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
-from tui.cli.text.named_ring_text import rings_json, rings_text
 from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
-from tui.cli.text.status_text import diagnosis_key, status, status_text, summary_lines
+from tui.cli.text.ring import rings_json, rings_text
+from tui.cli.text.status import diagnosis_key, status_text, summary_lines
+from tui.cli.text.status_report import status
 from tui.status.health.restarts import restart_blocker
 from tui.status.state.observed import key_problem
 from tui.view.murmur3 import cassandra_position

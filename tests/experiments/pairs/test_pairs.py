@@ -23,7 +23,7 @@ from cluster.experiments.pairs.model import PAIRS, PairOutcome, PairRecord, Pair
 from cluster.experiments.pairs.overload import run_one_queue, run_three_queues, slope
 from cluster.experiments.pairs.placement import run_modulo
 from cluster.rooms.quiz import BEHAVIOURS
-from tui.cli.text.compare_text import pair_document, pair_text
+from tui.cli.text.compare import pair_document, pair_text
 
 ROOT = Path(__file__).parents[2]
 SEED = 1

@@ -19,7 +19,7 @@ from tests.tui.headless import (
 from tests.tui.story import DEAD
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
-from tui.recording.timeline import EARLIEST_MOMENT
+from tui.recording.playback import EARLIEST_MOMENT
 from tui.scene import clock
 
 

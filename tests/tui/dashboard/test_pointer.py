@@ -23,7 +23,7 @@ from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import NO_WAY_BACK
 from tui.draw.frame import Button, Jump, TimeRange
 from tui.keys import SCREENS
-from tui.recording.timeline import MARKED_LIVE
+from tui.recording.playback import MARKED_LIVE
 
 
 async def click(pilot: Pilot[int], text: str, *, last: bool = False) -> None:

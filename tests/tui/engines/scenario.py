@@ -16,7 +16,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.findings import Finding
-from tui.cli.text.status_text import Status
+from tui.cli.text.status_report import Status
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError
 from tui.engines.poll import Poll

@@ -10,7 +10,7 @@ from time import monotonic, time_ns
 from cluster.analysis.incident_stages import Incident
 from cluster.facts import Fact
 from cluster.membership.members import MemberState, NodeId
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignSource
 from tui.status.health.verdict import verdict

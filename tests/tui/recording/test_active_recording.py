@@ -9,7 +9,8 @@ import pytest
 from tests.tui.recording.recorded_story import is_left_alone_by_repair
 from tests.tui.story import story
 from tui.app import STILL_RECORDING, welcome
-from tui.recording.reader import NotARecordingError, Recording, repair
+from tui.recording.reader import NotARecordingError, Recording
+from tui.recording.repair import repair
 from tui.recording.writer import Recorder
 
 FACTS = list(story())[:3_000]

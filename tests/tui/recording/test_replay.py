@@ -29,8 +29,9 @@ from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.saving import ALREADY_RECORDED
 from tui.keys import SCREENS
+from tui.recording.playback import TimelineView
 from tui.recording.reader import Recording
-from tui.recording.timeline import TimelineView, is_drawable
+from tui.recording.timeline import is_drawable
 from tui.view.model import ClusterView
 
 

@@ -1,6 +1,6 @@
 """Reads the diagnosis of a polled cluster without looking at any text."""
 
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.status.state.agreement import agreement
 
 

@@ -8,7 +8,7 @@ from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.dashboard.options import DashboardOptions, startup_progress
 from tui.sources.simulated import SimSource
 from tui.status.health.verdict import verdict

@@ -188,7 +188,7 @@ class _ComparisonOutput:
         self.found: list[Comparison] = []
 
     def add(self, found: Comparison) -> None:
-        from tui.cli.text.compare_text import comparison_text
+        from tui.cli.text.compare import comparison_text
 
         self.bar.clear()
         if not self._json:
@@ -201,7 +201,7 @@ class _ComparisonOutput:
 
     def end(self) -> int:
         """Print the legend or the JSON document, report any violations and return the exit status."""
-        from tui.cli.text.compare_text import document, legend
+        from tui.cli.text.compare import document, legend
 
         report = document(self.found)
         show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
@@ -260,7 +260,7 @@ def pair(args: argparse.Namespace) -> int:
     from cluster.sim.cluster import NotReachedError
     from cluster.sim.workers import reduce_gc_frequency
     from tui.cli.commands.sim_check import TrialOutput
-    from tui.cli.text.compare_text import pair_document, pair_list_text, pair_text
+    from tui.cli.text.compare import pair_document, pair_list_text, pair_text
 
     _check_theme_option(args)
     if args.name is None and args.export is not None:

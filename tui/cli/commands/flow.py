@@ -93,8 +93,8 @@ def flow(args: argparse.Namespace) -> int:
     if args.act:
         return _start_or_stop(args)
     from cluster.runtime.clock import now
-    from tui.cli.text.flow_text import PipelineWatch, stalled_pipelines
-    from tui.cli.text.status_text import to_json
+    from tui.cli.text.flow import PipelineWatch, stalled_pipelines
+    from tui.cli.text.layout import to_json
 
     history = PipelineWatch()
     addresses = FailoverAddresses(args.address)
@@ -120,7 +120,7 @@ def _start_or_stop(args: argparse.Namespace) -> int:
     if not args.name:
         raise CommandError(f"{args.act} requires the name of a pipeline", EXIT_USAGE)
     if args.act == "stop":
-        from tui.cli.text.flow_text import queued_items
+        from tui.cli.text.flow import queued_items
         from tui.view.format import counted
 
         queued = queued_items(_fetch_pipelines(args.address), args.name)
@@ -171,7 +171,7 @@ def _refresh_and_fetch(addresses: FailoverAddresses, address: str) -> dict[str, 
 
 def _fetch_pipelines(address: str) -> dict[str, Any]:
     from tui.cli.cluster_queries import query_each_node
-    from tui.cli.text.flow_text import merge_flows
+    from tui.cli.text.flow import merge_flows
 
     def fetch(send: Any, at: str) -> dict[str, Any]:
         try:

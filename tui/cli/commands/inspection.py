@@ -35,7 +35,7 @@ from tui.cli.options import (
 )
 from tui.cli.output import say, show, warn
 from tui.cli.parser import Commands, run_async, wait_a_second
-from tui.cli.text.text_layout import output_width
+from tui.cli.text.layout import output_width
 from tui.terminal import can_draw
 
 if TYPE_CHECKING:
@@ -127,7 +127,7 @@ def inspect(args: argparse.Namespace) -> int:
     also = check_reachable(args.address)  # Fail before opening the dashboard.
     log = log_of(args)
     if page is None and (args.plain or not can_draw()):
-        from tui.cli.text.live_text import follow
+        from tui.cli.commands.plain import follow
 
         return run_async(follow(args.address, print_and_log(log)))
     appearance = appearance_of(args)
@@ -149,7 +149,8 @@ def status(args: argparse.Namespace) -> int:
         return _status(args)
     except CommandError as error:
         if args.json and error.code == EXIT_UNREACHABLE:
-            from tui.cli.text.status_text import to_json, unreachable_status
+            from tui.cli.text.layout import to_json
+            from tui.cli.text.status_report import unreachable_status
 
             show(to_json(unreachable_status(error)))
         raise
@@ -157,15 +158,10 @@ def status(args: argparse.Namespace) -> int:
 
 def _status(args: argparse.Namespace) -> int:
     from cluster.runtime.clock import now as clock
-    from tui.cli.text.status_text import (
-        Status,
-        StatusWatch,
-        status_text,
-        summary_lines,
-        to_json,
-        unreachable_status,
-    )
-    from tui.cli.text.status_text import status as judged
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.status import StatusWatch, status_text, summary_lines
+    from tui.cli.text.status_report import Status, unreachable_status
+    from tui.cli.text.status_report import status as judged
 
     if args.wait is not None:
         return _wait(args)
@@ -206,8 +202,9 @@ def _wait(args: argparse.Namespace) -> int:
     """
     from time import monotonic, strftime
 
-    from tui.cli.text.status_text import NUMBERS, status_text, summary_lines, to_json
-    from tui.cli.text.status_text import status as judged
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.status import NUMBERS, status_text, summary_lines
+    from tui.cli.text.status_report import status as judged
     from tui.status.health.alarms import alarms
     from tui.status.health.restarts import restart_blocker, unlisted_hints_blocker
 
@@ -239,9 +236,10 @@ def _wait(args: argparse.Namespace) -> int:
 
 
 def members(args: argparse.Namespace) -> int:
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.members import groups_text, members_text
+    from tui.cli.text.members import members as believed
     from tui.cli.text.observed_report import group_status
-    from tui.cli.text.status_text import groups_text, members_text, to_json
-    from tui.cli.text.status_text import members as believed
 
     view, now = cluster_view(args.address)
     if args.groups and args.json:
@@ -255,9 +253,9 @@ def members(args: argparse.Namespace) -> int:
 
 
 def ring(args: argparse.Namespace) -> int:
-    from tui.cli.text.named_ring_text import rings_json, rings_text
-    from tui.cli.text.status_text import ring as placed
-    from tui.cli.text.status_text import ring_text, to_json
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.ring import ring as placed
+    from tui.cli.text.ring import ring_text, rings_json, rings_text
     from tui.status.text.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
@@ -273,9 +271,9 @@ def ring(args: argparse.Namespace) -> int:
 
 
 def incidents(args: argparse.Namespace) -> int:
-    from tui.cli.text.incidents_text import incidents as recorded
-    from tui.cli.text.incidents_text import incidents_text
-    from tui.cli.text.status_text import to_json
+    from tui.cli.text.incidents import incidents as recorded
+    from tui.cli.text.incidents import incidents_text
+    from tui.cli.text.layout import to_json
 
     report = recorded(*cluster_records(args.address))
     show(to_json(report) if args.json else incidents_text(report))
@@ -334,7 +332,7 @@ def record(args: argparse.Namespace) -> int:
     if args.file.exists():
         raise CommandError(f"{args.file} already exists. Choose another file name.", EXIT_USAGE)
     check_reachable(args.address)
-    from tui.cli.text.live_text import cannot_create, record_cluster
+    from tui.cli.commands.record import cannot_create, record_cluster
 
     try:
         return run_async(record_cluster(args.address, args.file, args.lasting, args.prog))
@@ -343,7 +341,8 @@ def record(args: argparse.Namespace) -> int:
 
 
 def _repair(path: Path) -> int:
-    from tui.recording.reader import NotARecordingError, RepairFailedError, repair
+    from tui.recording.reader import NotARecordingError
+    from tui.recording.repair import RepairFailedError, repair
 
     try:
         say(repair(path))

@@ -233,9 +233,9 @@ def transfers(args: argparse.Namespace) -> int:
     """List the partition transfers of the cluster, or cancel or resume one transfer on the
     specified node.
     """
-    from tui.cli.text.partitions_text import transfers as pending
-    from tui.cli.text.partitions_text import transfers_text
-    from tui.cli.text.status_text import to_json
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.partitions import transfers as pending
+    from tui.cli.text.partitions import transfers_text
 
     if args.act:
         if args.partition is None:
@@ -259,8 +259,8 @@ def plan(args: argparse.Namespace) -> int:
     """
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
-    from tui.cli.text.partitions_text import plan_document, plan_for, plan_text
-    from tui.cli.text.status_text import to_json
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.partitions import plan_document, plan_for, plan_text
 
     if not args.join and not args.drain:
         raise CommandError("plan requires --join NODE or --drain NODE", EXIT_USAGE)
@@ -288,8 +288,8 @@ def forget(args: argparse.Namespace) -> int:
     """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
     from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
-    from tui.cli.text.partitions_text import forget_preview, forget_preview_text
-    from tui.cli.text.status_text import to_json
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.partitions import forget_preview, forget_preview_text
 
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
     view, now = cluster_view(args.at)

@@ -110,9 +110,9 @@ def add(words: Commands) -> None:
 def rooms(args: argparse.Namespace) -> int:
     import time
 
-    from tui.cli.text.rooms_text import explain_missing_rooms, find_duplicate_rooms, rooms_text
-    from tui.cli.text.rooms_text import rooms as judged
-    from tui.cli.text.status_text import to_json
+    from tui.cli.text.layout import to_json
+    from tui.cli.text.rooms import explain_missing_rooms, find_duplicate_rooms, rooms_text
+    from tui.cli.text.rooms import rooms as judged
 
     listing = _fetch_rooms(args.address)
     doubled = find_duplicate_rooms(listing)
@@ -130,7 +130,7 @@ def rooms(args: argparse.Namespace) -> int:
 
 
 def _fetch_rooms(at: str) -> Any:
-    from tui.cli.text.rooms_text import read_rooms
+    from tui.cli.text.rooms import read_rooms
 
     listing = read_rooms(send_request(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
     if listing is None:
@@ -144,7 +144,7 @@ def room(args: argparse.Namespace) -> int:
     """
     from cluster.client.errors import RequestError
     from cluster.client.results import ROOM_TOKEN_HEADER
-    from tui.cli.text.rooms_text import RoomReply, reply_json, reply_note
+    from tui.cli.text.rooms import RoomReply, reply_json, reply_note
 
     act, message = _parse_request(args)
     with connect(args.address, PATIENCE_S) as client:

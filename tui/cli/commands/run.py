@@ -123,7 +123,7 @@ def demo(args: argparse.Namespace) -> int:
     try:
         page = page_of(args, "demo", acts=True)
         if page is None and (args.plain or not can_draw()):
-            from tui.cli.text.live_text import follow_demo
+            from tui.cli.commands.plain import follow_demo
 
             is_timed = args.lasting is not None
             return run_async(follow_demo(options, print_and_log(log, ends=is_timed), args.lasting))

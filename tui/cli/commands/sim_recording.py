@@ -71,7 +71,7 @@ def record_simulation(
     """Run a simulation and record its events in `path`. Print each injected fault with its time."""
     from cluster.sim.interactive import WatchSession as Session
     from cluster.sim.simulator import START
-    from tui.cli.text.live_text import cannot_create, disk_refused, progress
+    from tui.cli.commands.record import cannot_create, disk_refused, progress
     from tui.recording.writer import Recorder as Writing
 
     faults = [

@@ -23,7 +23,7 @@ import pytest
 from cluster.runtime import clock
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.engines.cassandra.adapter import CassandraAdapter, open_engine
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer

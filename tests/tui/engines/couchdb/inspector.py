@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from time import monotonic
 
 from tests.tui.engines.scenario import Observation
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.engines.couchdb.adapter import open_engine
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer

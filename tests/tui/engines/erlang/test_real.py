@@ -21,7 +21,7 @@ from cluster.facts import ServiceObserved
 from cluster.membership.members import MemberState, NodeId
 from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
 from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.engines.erlang.calls import RemoteCall, is_allowed
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras

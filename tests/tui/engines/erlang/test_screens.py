@@ -9,7 +9,8 @@ from cluster.membership.members import Address, MemberState, NodeId
 from cluster.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
 from tests.tui.picture import assert_golden_body
 from tests.tui.story import START
-from tui.cli.text.status_text import status, status_text
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.dashboard.selection import Selection, after_key
 from tui.draw.frame import Frame
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras

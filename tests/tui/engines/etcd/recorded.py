@@ -21,7 +21,7 @@ from aiohttp import web
 
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
-from tui.cli.text.status_text import Status, status
+from tui.cli.text.status_report import Status, status
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
 from tui.engines.etcd.replies import is_read

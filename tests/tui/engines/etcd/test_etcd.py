@@ -17,7 +17,7 @@ from tests.tui.engines.etcd.scenarios import AT_N3, shorten
 from tests.tui.engines.etcd.servers import MISSING, SERVER, Members
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.watcher import now, watching
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.engines.errors import PollError
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member

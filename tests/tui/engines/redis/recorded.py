@@ -24,7 +24,7 @@ from msgspec import Struct, field
 from cluster.runtime import clock
 from tests.tui.engines.redis.servers import CLI
 from tests.tui.engines.scenario import Observation, Session, reschedule
-from tui.cli.text.status_text import Status, status
+from tui.cli.text.status_report import Status, status
 from tui.engines.redis import adapter as redis
 from tui.engines.redis import client as redis_node
 from tui.engines.redis import reachability

@@ -18,7 +18,7 @@ from cluster.membership.members import MemberState, NodeId
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
 from tests.tui.engines.watcher import now, watching
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.recording.reader import Recording
 from tui.sources.polled import EngineError, ForeignSource, open_adapter, poll_once
 from tui.status.health.verdict import verdict

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.tui.engines.redis.scenarios import outages
-from tui.cli.text.status_text import PlainLog
+from tui.cli.plain_log import PlainLog
 from tui.screens.overview import screen as home
 from tui.screens.ring import screen as ring
 from tui.status.health.verdict import verdict

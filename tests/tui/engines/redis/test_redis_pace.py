@@ -15,7 +15,7 @@ from cluster.facts import Fact, TermBegan
 from tests.tui.engines.redis.large import LargeCluster
 from tests.tui.engines.redis.servers import MISSING, SERVER, Servers, polling_commands
 from tests.tui.engines.watcher import Watcher, watching
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.sources.polled import read_cluster
 from tui.status.health.findings import findings
 

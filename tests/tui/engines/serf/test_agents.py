@@ -14,9 +14,9 @@ from cluster.runtime import clock
 from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.tui.sources.diagnosis import diagnoses, reasons
+from tui.cli.commands.record import record_cluster
 from tui.cli.errors import EXIT_FAILURE, CommandError
-from tui.cli.text.live_text import record_cluster
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.engines.poller import Peer
 from tui.engines.serf import client
 from tui.engines.serf.adapter import SerfAdapter

@@ -8,8 +8,8 @@ import pytest
 from cluster.membership.members import Address
 from tests.tui.engines.serf.fake import Agent
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
+from tui.cli.commands.record import record_cluster
 from tui.cli.errors import CommandError
-from tui.cli.text.live_text import record_cluster
 from tui.engines.serf.replies import SerfStats, build_polled_node
 from tui.sources.polled import EngineError, open_adapter
 from tui.status.health.verdict import verdict

@@ -23,8 +23,11 @@ from tests.tui.observed_cluster import (
     even_layout,
 )
 from tui.cli.errors import CommandError
-from tui.cli.text.named_ring_text import rings_json, rings_text
-from tui.cli.text.status_text import groups_text, status, status_text, to_json
+from tui.cli.text.layout import to_json
+from tui.cli.text.members import groups_text
+from tui.cli.text.ring import rings_json, rings_text
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.dashboard.selection import Selection, after_key
 from tui.names import ScreenName
 from tui.screens.observed.picture import PARTS, part_health

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.facts import ProcessObserved
 from cluster.membership.members import Address, MemberState, NodeId
 from cluster.snapshot import EngineInfo
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold

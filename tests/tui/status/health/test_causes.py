@@ -17,7 +17,8 @@ from tests.masters.three_voters import FIVE, THREE, ThreeVoters
 from tests.tui.status.diagnoses import diagnosis, shown
 from tests.tui.story import QUIET, view_at
 from tests.world import World
-from tui.cli.text.status_text import status, status_text
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.fold.fold import fold
 from tui.status.health.alarms import alarms
 from tui.status.health.causes import CAUSES

@@ -29,7 +29,10 @@ from tests.tui.status.mastered import (
     two_masters,
 )
 from tests.tui.story import KILLED, MS, QUIET, SECOND, scene_at, view_at
-from tui.cli.text.status_text import PlainLog, status, status_text, to_json
+from tui.cli.plain_log import PlainLog
+from tui.cli.text.layout import to_json
+from tui.cli.text.status import status_text
+from tui.cli.text.status_report import status
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.members import screen as matrix

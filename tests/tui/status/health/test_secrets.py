@@ -12,7 +12,7 @@ from tests.tui.status.scenarios import (
     quiet,
 )
 from tests.tui.story import SECOND
-from tui.cli.text.status_text import status
+from tui.cli.text.status_report import status
 from tui.scene import Scene
 from tui.screens.overview import screen as home
 from tui.status.health.findings import findings

@@ -1,154 +1,21 @@
-"""Text output for a running cluster: `inspect --plain`, `demo --plain` and `record`.
-
-These commands build the same cluster view as the dashboard, but print lines of text that suit
-pipes, log files and screen readers.
-"""
+"""The `record` command, which writes the facts of a running cluster to a file."""
 
 from __future__ import annotations
 
 import asyncio
-import select
 import sys
-from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from cluster.facts import Fact
-from cluster.lab.cluster import ONE_COPY, replicas_for
-from cluster.lab.demo import Demo, DemoOptions, Stopping, stop_requests
-from cluster.runtime.node_log import LineFile
+from cluster.lab.demo import stop_requests
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import say, warn
-from tui.cli.text.status_text import PlainLog, clock
 from tui.engines.registry import without_secrets
-from tui.fold.fold import fold
 from tui.recording.writer import Recorder
 from tui.sources.live import LiveSource, now_us
 from tui.sources.polled import ForeignSource, open_source
 from tui.terminal import can_draw
 from tui.view.format import counted, elapsed, size
-from tui.view.model import ClusterView
-
-PERIOD_S: Final = 0.25
-INTERRUPTED: Final = 130
-
-Say = Callable[[str], None]
-
-
-async def follow(address: str, say: Say) -> int:
-    """Print a cluster's events until Ctrl-C, for `inspect --plain`."""
-    source = open_source(address)
-    source.start()
-    with stop_requests() as stopping:
-        try:
-            await _print_events(source, [], say, stopping)
-        finally:
-            await source.close()
-    return INTERRUPTED if stopping.interrupted else 0
-
-
-async def follow_demo(options: DemoOptions, say: Say, lasting_s: float | None) -> int:
-    """Run the demo and print its events until Ctrl-C or for `lasting_s` seconds.
-
-    After a timed run, read back every acknowledged write and return 1 if any is missing. May raise
-    `LabError`.
-    """
-    source = LiveSource()
-    lab_facts: list[Fact] = []
-
-    def on_fact(fact: Fact) -> None:
-        source.notice(fact)
-        lab_facts.append(fact)
-
-    kind = options.architecture
-    count = counted(options.nodes, "node")
-    summary = f"seed {options.seed}, {count}, {options.profile} profile"
-    if replicas_for(options.nodes) == 1:
-        summary += f", {ONE_COPY}"
-    say(f"{clock(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else ""))
-    demo = Demo(options, on_fact)
-    source.start()
-    with stop_requests() as stopping:
-        endless = lasting_s is None
-        printing = asyncio.create_task(
-            _print_events(source, lab_facts, say, stopping, endless=endless)
-        )
-        starting = asyncio.create_task(demo.start())
-        stopped = asyncio.create_task(stopping.wait())
-        try:
-            first = asyncio.FIRST_COMPLETED
-            await asyncio.wait((starting, stopped, printing), return_when=first)
-            if starting.done():
-                starting.result()
-                await asyncio.wait((stopped, printing), timeout=lasting_s, return_when=first)
-            if printing.done():
-                printing.result()  # This raises if the output pipe was closed.
-            if stopping.is_set():
-                return INTERRUPTED if stopping.interrupted else 0
-            await demo.workload.pause()
-            audit = await demo.audit()
-            say(f"{clock(now_us())}  --  audit: {audit}")
-            return 1 if audit.unreadable else 0
-        finally:
-            stopping.set()
-            await demo.stop()
-            await source.close()
-            await asyncio.gather(printing, starting, stopped, return_exceptions=True)
-
-
-class LogFile:
-    """Writes the output of `--plain` to the `--log` file while the dashboard is running."""
-
-    def __init__(self, file: str) -> None:
-        """Open the log file. Raises `OSError` if it isn't writable."""
-        self.write = LineFile(file).write
-        self._lines = PlainLog(self.write)
-        self._last = 0
-
-    def observe(self, view: ClusterView) -> None:
-        if now_us() - self._last >= PERIOD_S * 1e6:
-            self._last = now_us()
-            self._lines.show(view, max(self._last, view.at))
-
-
-def nobody_reads() -> bool:
-    """Return whether the reader of standard output has closed the pipe, without writing to it."""
-    if not hasattr(select, "poll"):
-        return False
-    try:
-        poll = select.poll()
-        poll.register(sys.stdout.fileno(), select.POLLERR)
-        return any(event & select.POLLERR for _, event in poll.poll(0))
-    except (OSError, ValueError):  # Standard output has no file descriptor.
-        return False
-
-
-async def _print_events(
-    source: LiveSource | ForeignSource,
-    lab_facts: list[Fact],
-    say: Say,
-    stopping: Stopping,
-    *,
-    endless: bool = True,
-) -> None:
-    """Print new cluster events four times per second, until a stop is requested. If `endless` is
-    true, a closed output pipe raises `BrokenPipeError`.
-    """
-    view = ClusterView()
-    plain = PlainLog(say)
-    while not stopping.is_set():
-        try:
-            async with asyncio.timeout(PERIOD_S):
-                await stopping.wait()
-        except TimeoutError:
-            pass
-        if endless and nobody_reads():
-            raise BrokenPipeError
-        batch: Sequence[Fact] = [*lab_facts, *source.drain()]
-        lab_facts.clear()
-        view = fold(view, batch)
-        plain.show(view, max(now_us(), view.at))
-
 
 RECORD_PERIOD_S: Final = 0.1
 SAID_EVERY: Final = 10

@@ -20,8 +20,7 @@ from cluster.analysis.incidents import IncidentLog, advance
 from cluster.facts import FactId, SnapshotTaken
 from cluster.membership.members import NodeId
 from tui.cli.cluster_queries import NodeRecords
-from tui.cli.text.status_text import clock
-from tui.cli.text.text_layout import table
+from tui.cli.text.layout import clock, table
 from tui.fold.fold import fold
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import agreement

@@ -10,8 +10,14 @@ from msgspec.structs import asdict
 from cluster.membership.members import NodeId
 from cluster.observed import ObservedRing
 from tui.cli.errors import EXIT_USAGE, CommandError
-from tui.cli.text.observed_report import ring_line, ring_status
-from tui.cli.text.text_layout import table
+from tui.cli.text.layout import table
+from tui.cli.text.observed_report import (
+    ring_line,
+    ring_status,
+)
+from tui.status.state.coverage import (
+    common_ring,
+)
 from tui.status.state.observed import (
     availability,
     format_position,
@@ -21,6 +27,7 @@ from tui.status.state.observed import (
     plural,
     range_bounds,
 )
+from tui.view.format import counted
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
 from tui.view.ring_ranges import owners_of, range_counts
@@ -135,3 +142,26 @@ def _key_line(view: ClusterView, ring: ObservedRing, key: str, down: Container[N
     if KEY_HASHES[layout.hash_function].assumes_text(key.encode(errors="surrogateescape")):
         label += " (as text)"
     return f"{terms.key} {label} is at position {position}; {plural(terms.replica)}: {owners}"
+
+
+def ring(view: ClusterView, now: int) -> dict[str, Any]:
+    current_ring = common_ring(view.nodes, now)
+    if current_ring is None:
+        return {"partitions": 0, "n": 0, "digest": "", "members": [], "owners": []}
+    return {
+        "partitions": current_ring.partitions,
+        "n": current_ring.replicas,
+        "digest": current_ring.digest,
+        "members": list(current_ring.members),
+        "owners": [
+            [current_ring.members[index] for index in owners] for owners in current_ring.owners
+        ],
+    }
+
+
+def ring_text(found: dict[str, Any]) -> list[str]:
+    return [
+        f"ring {found['digest']}: {found['partitions']} partitions, "
+        f"{counted(found['n'], 'owner')} each",
+        *(f"{number:>5}  {' '.join(owners)}" for number, owners in enumerate(found["owners"])),
+    ]

@@ -14,7 +14,7 @@ from cluster.config import RingConfig
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import DrainRow, TransferRow
 from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan
-from tui.cli.text.text_layout import table
+from tui.cli.text.layout import table
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring
 from tui.view.format import counted, joined

@@ -7,7 +7,10 @@ import re
 import shutil
 import sys
 from collections.abc import Iterable, Sequence
-from typing import Final
+from time import localtime, strftime
+from typing import Any, Final
+
+import msgspec
 
 from tui.view.text_width import pad, text_width
 
@@ -77,3 +80,12 @@ def fitted_table(rows: Sequence[Sequence[str]], width: int | None) -> list[str]:
         rest = "; ".join(f"{title}: {cell}" for title, cell in moved if cell not in ("", "-"))
         result += [line, *wrapped([_INDENT + rest] if rest else [], width)]
     return result
+
+
+def clock(at: int) -> str:
+    """Format a timestamp in microseconds as the local time of day, with milliseconds."""
+    return strftime("%H:%M:%S", localtime(at // 1_000_000)) + f".{at // 1_000 % 1_000:03d}"
+
+
+def to_json(value: Any) -> str:
+    return msgspec.json.encode(value).decode()

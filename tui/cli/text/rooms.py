@@ -18,7 +18,7 @@ from cluster.input_limits import parse_json
 from cluster.membership.members import NodeId
 from cluster.rooms.jobs import printable
 from cluster.undecodable import UNDECODABLE
-from tui.cli.text.text_layout import table
+from tui.cli.text.layout import table
 from tui.view.format import counted, joined
 
 LISTED_ROOMS_MAX = 3

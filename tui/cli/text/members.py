@@ -1,0 +1,50 @@
+"""Text and JSON output of `members`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from tui.cli.text.layout import table
+from tui.status.state.agreement import agreement
+from tui.status.state.observed import group_agreement_text, group_nodes, group_state
+from tui.view.model import ClusterView
+
+
+def members(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
+    """Return the state that each node reports for each member. For example, `result["n1"]["n2"]` is
+    the state of n2 according to n1.
+    """
+    membership = agreement(view, now)
+    return {
+        observer: {
+            subject: belief.state.word for subject, belief in view.nodes[observer].beliefs.items()
+        }
+        for observer in membership.observers
+    }
+
+
+def members_text(matrix: dict[str, dict[str, str]], names: Sequence[str]) -> list[str]:
+    """Format the membership states as a table. Each row shows the states that one node reports for
+    the other nodes.
+    """
+    rows = [["", *names]]
+    for observer, row in matrix.items():
+        cells = ["·" if name == observer else row.get(name, "unknown") for name in names]
+        rows.append([observer, *cells])
+    return table(rows)
+
+
+def groups_text(view: ClusterView) -> list[str]:
+    """Format the membership of each group as a table with one row for each reporting node. An
+    asterisk marks an entry that differs from the most commonly reported membership.
+    """
+    lines: list[str] = []
+    for group in view.observed.groups:
+        names, common = group_nodes(group), group.opinions[0]
+        held = {name: opinion for opinion in group.opinions for name in opinion.observers}
+        rows = [["", *names]]
+        for observer in (name for name in names if name in held):
+            pairs = ((group_state(held[observer], n), group_state(common, n)) for n in names)
+            rows.append([observer, *(own + "*" * (own != usual) for own, usual in pairs)])
+        lines += ["", f"{group.kind} {group.name}: {group_agreement_text(group)}", *table(rows)]
+    return lines

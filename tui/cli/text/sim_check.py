@@ -1,0 +1,126 @@
+"""Text and JSON output of `sim --check`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from cluster.config import SECOND
+from cluster.facts import Fact
+from cluster.sim.simulator import START
+from cluster.sim.trial import (
+    Broken,
+    Result,
+    RunDifference,
+    TrialAnswer,
+    TrialOrder,
+)
+from tui.fold.fold import KINDS, describe_fact
+
+
+def summary_line(result: Result, took_s: float) -> str:
+    check_count = sum(result.checked.values())
+    verdict = (
+        f"{check_count:,} checks passed" if result.broken is None else "an invariant was violated"
+    )
+    operations, room_calls = result.operations, result.spoken
+    rooms = ""
+    if result.options.rooms.count:
+        rooms = f"{room_calls['ok']:,} of {sum(room_calls.values()):,} room calls ok, "
+    return (
+        f"seed {result.options.seed}: {verdict}; {result.virtual_us / SECOND:.1f} virtual s, "
+        f"{result.messages:,} messages, {result.messages / max(took_s, 1e-9):,.0f} messages/s, "
+        f"{operations['ok']:,} of {sum(operations.values()):,} operations ok, "
+        f"{rooms}digest {result.digest}"
+    )
+
+
+def command(prog: str, order: TrialOrder) -> str:
+    """Return the command line that reproduces a simulation."""
+    nodes = f" --nodes {order.nodes}" if order.nodes is not None else ""
+    rooms = f" --rooms {order.rooms}" if order.rooms is not None else ""
+    only = ""
+    if order.only is not None:
+        only = f" --episodes {','.join(map(str, order.only)) or 'none'}"
+    lasting = f"{order.lasting_us / SECOND:g}s"
+    return f"{prog} sim --seed {order.seed}{nodes}{rooms} --faults {order.faults} --for {lasting}{only} --check"
+
+
+def trace_lines(result: Result) -> list[str]:
+    broken = result.broken
+    assert broken is not None
+    lines = [f"  {line}" for line in result.options.lines()]
+    lines += [f"  {episode.line()}" for episode in result.episodes] or [
+        "  the failure occurs without any fault episode"
+    ]
+    facts = [line for fact in broken.facts if (line := _fact_line(fact))]
+    if facts:
+        lines += [
+            "events before the violation, in seconds since the start of the simulation:",
+            *facts,
+        ]
+    return [*lines, f"  {broken.at_us / SECOND:9.3f}  {broken.judge}: {broken.sentence}"]
+
+
+def _fact_line(fact: Fact) -> str:
+    event = None if KINDS[type(fact.payload)].gathered else describe_fact(fact)
+    return f"  {(fact.at - START) / SECOND:9.3f}  {fact.node:4} {event.text}" if event else ""
+
+
+def difference_lines(difference: RunDifference, command_line: str) -> list[str]:
+    return [
+        "",
+        f"not deterministic: digests {difference.digests[0]} and {difference.digests[1]}; the two "
+        f"runs diverge at input {difference.index}:",
+        f"  {difference.lines[0][:400]}",
+        f"  {difference.lines[1][:400]}",
+        f"to reproduce: {command_line}",
+    ]
+
+
+def trial_document(
+    prog: str,
+    result: Result,
+    took_s: float,
+    difference: RunDifference | None,
+    shortest: tuple[TrialOrder, Result],
+) -> dict[str, Any]:
+    broken = result.broken
+    return {
+        "seed": result.options.seed,
+        "fine": broken is None and difference is None,
+        "options": result.options.lines(),
+        "episodes": [episode.line().strip() for episode in result.episodes],
+        "virtual_s": result.virtual_us / SECOND,
+        "seconds": round(took_s, 3),
+        "messages": result.messages,
+        "messages_per_s": round(result.messages / max(took_s, 1e-9)),
+        "digest": result.digest,
+        "operations": result.operations,
+        "rooms": result.options.rooms.count,
+        "rooms_calls": result.spoken,
+        "checks": result.checked,
+        "recovered_s": {stage: us / SECOND for stage, us in result.recovered_us.items()},
+        "broken": _violation_document(broken),
+        "parted": None
+        if difference is None
+        else {"input": difference.index, "lines": difference.lines},
+        "shortest": None
+        if broken is None
+        else {
+            "command": command(prog, shortest[0]),
+            "episodes": [episode.line().strip() for episode in shortest[1].episodes],
+            "broken": _violation_document(shortest[1].broken),
+        },
+    }
+
+
+def _violation_document(broken: Broken | None) -> dict[str, Any] | None:
+    if broken is None:
+        return None
+    return {"judge": broken.judge, "sentence": broken.sentence, "at_s": broken.at_us / SECOND}
+
+
+def failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:
+    if (broken := answer.result.broken) is not None:
+        return f"{broken.judge}: {broken.sentence}"
+    return None if difference is None else "two runs of the same seed produced different results"

@@ -1,0 +1,289 @@
+"""Text and JSON output of `status`, `members`, `ring` and `--plain`, computed from a cluster view.
+
+Scripts depend on the field names of the JSON output. The text is meant for people and can change.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.membership.members import NodeId
+from tui.cli.text.layout import clock, fitted_table, wrapped
+from tui.cli.text.observed_report import (
+    backlog_lines,
+    duplicate_lines,
+    group_line,
+    limited,
+    recovery_lines,
+    ring_line,
+)
+from tui.cli.text.status_report import NodeStatus, RuleStatus, Status
+from tui.status.health.causes import CAUSES
+from tui.status.health.checks import member_state_text
+from tui.status.health.verdict import age_text, verdict
+from tui.status.text.finding_text import describe
+from tui.view.format import counted, joined
+from tui.view.model import ClusterView
+
+NUMBERS = re.compile(r"\d+(\.\d+)?")
+
+
+_ALWAYS_LISTED: Final = ("owns-nothing", "uneven-ownership")
+"""Codes of the notices that `status` prints even if they have no next step."""
+DETAILS_MAX: Final = 3
+"""Maximum number of tags, and of system-specific metrics, to show for a node of an external system.
+"""
+
+
+def status_text(said: Status, width: int | None = None, summary: Sequence[str] = ()) -> list[str]:
+    """Format a status report as human-readable lines. If `width` is given, fit the lines into that
+    many columns. The lines in `summary`, which come from `summary_lines`, replace the verdict.
+    """
+    summary = summary or [said.verdict]
+    lines = wrapped(summary, width)
+    if said.nodes:
+        lines += fitted_table(_node_rows(said), width)
+        lines += wrapped([*_notes(said), *_external_notes(said, " ".join(summary))], width)
+    return lines
+
+
+def summary_lines(view: ClusterView, now: int) -> list[str]:
+    """Return the verdict as lines of text. If an external system needs an operator, each finding
+    has its own line, with its full cause and its next step.
+    """
+    line = verdict(view, now)
+    if not any(finding.alarm or finding.next_step for finding in view.troubles):
+        return [line.whole]
+    lines: list[str] = []
+    for span in line.spans:
+        finding = span.finding
+        if finding not in view.troubles or not (finding.cause or finding.next_step):
+            lines.append(line.whole[span.start : span.end])
+            continue
+        problem = describe(replace(finding, next_step=""), age_text(view, now, finding))
+        lines += [
+            f"{problem}.",
+            *([f"  Next step: {finding.next_step}."] if finding.next_step else ()),
+        ]
+    return lines
+
+
+def _external_notes(report: Status, printed: str) -> list[str]:
+    """Return the lines about an external system's rings, groups and named processes, followed by the
+    findings whose details are missing from the text that is already `printed`.
+    """
+    if report.architecture is not None:
+        return []
+    named_rings = sorted(
+        report.rings, key=lambda r: (-r.unavailable, -(r.below_quorum or 0), r.agree)
+    )
+    count = report.named_process_count
+    return [
+        *limited(list(map(ring_line, named_rings)), "ring", "ring"),
+        *limited(list(map(group_line, report.groups)), "group", "members"),
+        *([counted(count, "named process", "named processes")] if count else []),
+        *limited(duplicate_lines(report.named_processes), "duplicate", "status --json"),
+        *limited(list(backlog_lines(report.traffic, report.hint_unit)), "link", "status --json"),
+        *recovery_lines(report.recoveries),
+        *(
+            f"{reason.text}."
+            for reason in report.reasons
+            if reason.subcode not in CAUSES
+            and any(part not in printed for part in (reason.cause, reason.next_step))
+        ),
+        *(
+            f"{notice.text}."
+            for notice in report.notices
+            if (notice.next_step or notice.word in _ALWAYS_LISTED)
+            and any(part not in printed for part in (notice.impact, notice.next_step))
+        ),
+    ]
+
+
+def _notes(said: Status) -> list[str]:
+    """Return the lines that follow the table of nodes."""
+    lines: list[str] = []
+    if said.architecture not in (None, "masterless"):
+        lines.append(f"architecture {said.architecture}")
+    if said.ring is not None:
+        ring = said.ring
+        slots = f" of {ring.slots // ring.partitions} slots" if ring.slots else ""
+        lines.append(
+            f"ring {ring.digest}: {ring.partitions} partitions{slots}, {counted(ring.n, 'owner')} each"
+        )
+    lines += [f"{node.name}: {node.refusal}." for node in said.nodes if node.refusal]
+    lines += [f"{reason.text}." for reason in said.reasons if reason.subcode in CAUSES]
+    if any(node.other_secret for node in said.nodes):
+        lines.append(
+            "The secret is in the file given by `--secret-file`. A node reloads the file "
+            "when it changes."
+        )
+    if said.architecture == "masterless":
+        lines += _recovery_advice(said)
+    if said.architecture is not None and len(said.nodes) == 1 and not said.fine:
+        lines.append(
+            f"If {said.nodes[0].name} should have joined other nodes, check --join, "
+            "and that their gossip ports are open for both TCP and UDP."
+        )
+    lines += [
+        f"active faults on {node.name}: {'; '.join(node.faults)}"
+        for node in said.nodes
+        if node.faults
+    ]
+    return lines
+
+
+def _node_rows(report: Status) -> list[list[str]]:
+    """Return the rows of the node table, including the header row."""
+    has_master = report.architecture not in (None, "masterless")
+    rows = [
+        ["node", "state", "inc", "follows" if has_master else "share", "keys", "hints", "seen by"]
+    ]
+    rows += [
+        [
+            node.name,
+            "cut off" if node.cut_off else node.state,
+            "-" if node.incarnation is None else str(node.incarnation),
+            _format_master(node.rule)
+            if has_master
+            else "-"
+            if node.share is None
+            else f"{100 * node.share:.1f}%",
+            "-" if node.keys is None else str(node.keys),
+            "-" if node.hints is None else str(node.hints),
+            _format_peer_views(node),
+        ]
+        for node in report.nodes
+    ]
+    if report.architecture is None:  # Omit the columns that an external system doesn't report.
+        columns = [
+            column
+            for column in range(7)
+            if column < 2 or column == 6 or _column_has_data(rows, column)
+        ]
+        rows = [[row[column] for column in columns] for row in rows]
+        rows[0].append("details")
+        for row, node in zip(rows[1:], report.nodes, strict=True):
+            tags = [f"{key}={value}" for key, value in node.tags.items()]
+            metrics = [f"{label} {value}" for label, value in node.says.items()]
+            row.append(", ".join([*tags[:DETAILS_MAX], *metrics[:DETAILS_MAX]]))
+    return rows
+
+
+def _recovery_advice(report: Status) -> list[str]:
+    """Return advice on restoring the unavailable nodes of a masterless cluster, or on removing them
+    permanently.
+    """
+    lines: list[str] = []
+    misconfigured = [node.name for node in report.nodes if node.other_secret]
+    misconfigured += [
+        name
+        for reason in report.reasons
+        if reason.subcode == "udp-blocked"
+        for name in reason.nodes
+    ]
+    partitioned = [
+        NodeId(node.name)
+        for node in report.nodes
+        if node.cut_off and node.name not in misconfigured
+    ]
+    if partitioned:
+        step = (
+            f"restore the network, and {'it' if len(partitioned) == 1 else 'they'} will rejoin "
+            "automatically"
+        )
+        lines.append(f"{member_state_text('cut-off', partitioned)}: {step}.")
+    emptied = {NodeId(n) for r in report.reasons if r.word == "data-lost" for n in r.nodes}
+    if emptied:
+        lines += [
+            "If the old disks were only unmounted, stop all nodes with kill -9 (SIGTERM "
+            "would move their keys to other nodes),",
+            "mount the disks, and restart all nodes. Data that exists only on the new "
+            "disks will be lost.",
+            "If the old disks are lost, run `drain` and then `drain --undo` on each of "
+            "these nodes in turn to clear this alert.",
+        ]
+    down = [node.name for node in report.nodes if node.state in ("dead", "removed")]
+    stuck = [NodeId(node.name) for node in report.nodes if node.stuck]
+    if stuck:
+        verb, processes = ("is", "its process") if len(stuck) == 1 else ("are", "their processes")
+        lines.append(
+            f"{joined(stuck, len(stuck))} {verb} paused or hung: run kill -CONT on {processes}."
+        )
+    lost = [NodeId(name) for name in down if name not in (*partitioned, *stuck, *misconfigured)]
+    if lost:
+        names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "them"
+        how = "restart the service, or press Ctrl-C and run the same `up N --data DIR` again"
+        if not emptied.issuperset(lost):
+            lines.append(
+                f"To bring {names} back, restart {pronoun} with the same data directory ({how})."
+            )
+        lines.append(
+            f"If {names} will never return, use `forget` to remove {pronoun} from the cluster."
+        )
+    return lines
+
+
+def _column_has_data(rows: list[list[str]], column: int) -> bool:
+    return any(row[column] not in ("-", "0.0%") for row in rows[1:])
+
+
+def _format_master(rule: RuleStatus | None) -> str:
+    """Format the master that a node follows, or "MASTER" if the node is the master."""
+    if rule is None:
+        return "-"
+    term = f", term {rule.term}" if rule.term else ""
+    if rule.leads:
+        return f"MASTER{term}"
+    return f"{rule.master}{term}" if rule.master else "none"
+
+
+def diagnosis_key(said: Status) -> object:
+    """Return a value that `--watch` compares to detect a changed diagnosis. The value omits elapsed
+    times and counters, which change constantly.
+    """
+    listed = (*said.reasons, *said.notices)
+    diagnoses = [
+        (r.word, r.subcode, r.nodes, r.must_start, NUMBERS.sub("N", r.next_step)) for r in listed
+    ]
+    return diagnoses, said.agree, said.fine, [(node.name, node.state) for node in said.nodes]
+
+
+class StatusWatch:
+    """The state of `status --watch`, which prints the status again whenever the diagnosis changes."""
+
+    def __init__(self) -> None:
+        self._last: object = None
+        self._blocks = 0
+
+    def has_changed(self, said: Status) -> bool:
+        before, self._last = self._last, diagnosis_key(said)
+        return self._last != before
+
+    def block(
+        self, said: Status, now: int, width: int | None = None, summary: Sequence[str] = ()
+    ) -> list[str]:
+        self._blocks += 1
+        return [*([""] if self._blocks > 1 else []), clock(now), *status_text(said, width, summary)]
+
+
+def _format_peer_views(node: NodeStatus) -> str:
+    """Summarize which state the other nodes report for a node. For example, "alive by 4" means that
+    four peers consider it alive. If the peers disagree, they are listed by name.
+    """
+    observers_by_state: dict[str, list[str]] = {}
+    for observer, state in node.seen_by.items():
+        observers_by_state.setdefault(state, []).append(observer)
+    if len(observers_by_state) == 1:
+        state, observers = next(iter(observers_by_state.items()))
+        return f"{state} by {len(observers)}"
+    return (
+        ", ".join(
+            f"{state} by {' '.join(observers)}" for state, observers in observers_by_state.items()
+        )
+        or "-"
+    )

@@ -1,0 +1,361 @@
+"""Moves the playback position on a timeline."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Sequence
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.facts import Fact
+from tui.recording.live_buffer import LiveBuffer
+from tui.recording.rec_format import (
+    MARKS_KEPT,
+    RecordedMark,
+    TimelineStatus,
+)
+from tui.recording.timeline import FactTimeline
+from tui.view.model import ClusterView
+
+Move = Literal[
+    "freeze", "live", "step_on", "step_back", "next_mark", "previous_mark", "faster", "slower"
+]
+PLAYBACK_SPEEDS: Final = ((1, 8), (1, 4), (1, 2), (1, 1), (2, 1), (4, 1), (8, 1), (16, 1))
+"""Playback speeds, as (numerator, denominator) of cluster time divided by real time."""
+NORMAL_SPEED_INDEX: Final = 3
+"""Index of normal speed in `PLAYBACK_SPEEDS`."""
+_SPEED_LABELS: Final = ("⅛×", "¼×", "½×", "1×", "2×", "4×", "8×", "16×")
+EARLIEST_MOMENT: Final = "This is the start of the history."
+EARLIEST_FACT: Final = "This is the earliest fact in the history."
+LATEST_FACT: Final = "This is the latest fact. Press L to return to live."
+NO_EARLIER_MARK: Final = "No earlier mark. Marks are faults, suspicions, deaths and rejoins."
+NO_LATER_MARK_LIVE: Final = "No later mark. Press L to return to live."
+MARKED_LIVE: Final = "Mark added. Press [ to return to it, or R to save it."
+LAST: Final = "This is the last fact of the recording."
+BEFORE_US: Final = 500_000
+"""Microseconds after a mark during which `[` skips that mark while playing. Without this margin,
+`[` would always return to the mark that playback has just passed.
+"""
+
+
+class TimelinePlace(Struct, frozen=True):
+    """A point on the timeline: the number of facts so far, and a time in microseconds."""
+
+    seq: int
+    t: int
+
+
+class Player(Struct, frozen=True):
+    """The immutable playback state: position, speed and whether playback is running."""
+
+    spot: TimelinePlace | None = None
+    """Current position, or None if the player follows the end of the timeline."""
+    playing: bool = False
+    pace: int = NORMAL_SPEED_INDEX
+    """Index of the current speed in `PLAYBACK_SPEEDS`."""
+    stepped: bool = False
+    """Whether the last move was a single step, in which case the dashboard shows that step's fact.
+    """
+    carry: int = 0
+    """Remainder from scaling elapsed time by a fractional speed, carried over to the next advance.
+    """
+
+    @property
+    def speed_label(self) -> str:
+        return _SPEED_LABELS[self.pace]
+
+
+def press(player: Player, move: Move, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+    """Apply a playback command. Return the new player and a notice for the user, which may be
+    empty.
+    """
+    match move:
+        case "freeze":
+            return _toggle_pause(player, timeline, now), ""
+        case "live":
+            return _player_at_end(timeline), ""
+        case "step_on" | "step_back":
+            return _step(player, 1 if move == "step_on" else -1, timeline, now)
+        case "next_mark":
+            return _next_mark(player, timeline)
+        case "previous_mark":
+            return _previous_mark(player, timeline, now)
+        case "faster" | "slower":
+            return _change_speed(player, 1 if move == "faster" else -1, timeline, now)
+
+
+def advance(player: Player, timeline: FactTimeline, us: int, now: int) -> Player:
+    """Return the playback state after `us` microseconds of real time have passed. `now` is the
+    current time of the live cluster.
+    """
+    position = player.spot
+    if position is None or not player.playing:
+        return player
+    numerator, denominator = PLAYBACK_SPEEDS[player.pace]
+    elapsed_us, carry = divmod(us * numerator + player.carry, denominator)
+    t = position.t + elapsed_us
+    end = now if timeline.growing else timeline.end_us
+    if t >= end:
+        return _player_at_end(timeline)
+    return replace(
+        player, spot=TimelinePlace(timeline.position_at(t), t), carry=carry, stepped=False
+    )
+
+
+def seek(player: Player, t: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+    """Pause at time `t`, or at the nearest available time. Return the new player and a notice."""
+    end = now if timeline.growing else timeline.end_us
+    notice = ""
+    if t > end:
+        notice = "This is the end of the history."
+    t = min(t, end)
+    position = TimelinePlace(timeline.position_at(t), t)
+    first = first_drawable_position(timeline)
+    if position.seq < first.seq or t < first.t:
+        position, notice = first, EARLIEST_MOMENT
+    return replace(player, spot=position, playing=False, stepped=False, carry=0), notice
+
+
+def play_at_speed(
+    player: Player, times: float, timeline: FactTimeline, now: int
+) -> tuple[Player, str]:
+    """Play at the supported speed that is closest to `times`. Return the new player and a notice."""
+    pace = min(
+        range(len(PLAYBACK_SPEEDS)),
+        key=lambda i: abs(PLAYBACK_SPEEDS[i][0] / PLAYBACK_SPEEDS[i][1] - times),
+    )
+    if player.spot is None and pace >= NORMAL_SPEED_INDEX:
+        return player, "The live view cannot play faster than real time."
+    position = _current_position(player, timeline, now)
+    return replace(
+        player, spot=position, pace=pace, playing=True, carry=0
+    ), f"Playing at {_SPEED_LABELS[pace]}."
+
+
+def _current_position(player: Player, timeline: FactTimeline, now: int) -> TimelinePlace:
+    """Return the current playback position. A player that follows live events is at the end of the
+    timeline. A position that the buffer has already discarded becomes the start of the buffer.
+    """
+    position = player.spot or TimelinePlace(
+        timeline.count, now if timeline.growing else timeline.end_us
+    )
+    return (
+        position
+        if position.seq >= timeline.first
+        else TimelinePlace(timeline.first, timeline.begin_us)
+    )
+
+
+def first_drawable_position(timeline: FactTimeline) -> TimelinePlace:
+    """Return the first position at which a node has reported enough state to draw a screen."""
+    seq = timeline.opening()
+    return TimelinePlace(seq, timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us)
+
+
+def _player_at_end(timeline: FactTimeline) -> Player:
+    """Return a playback state that is at the end of the timeline. For a live cluster, playback
+    keeps following new events. For a recording, playback is paused.
+    """
+    return Player() if timeline.growing else Player(TimelinePlace(timeline.count, timeline.end_us))
+
+
+def _toggle_pause(player: Player, timeline: FactTimeline, now: int) -> Player:
+    position = _current_position(player, timeline, now)
+    playing = player.spot is not None and not player.playing
+    if playing and not timeline.growing and position.seq >= timeline.count:
+        position = first_drawable_position(
+            timeline
+        )  # A recording that has ended restarts from the beginning.
+    return replace(player, spot=position, playing=playing, stepped=False)
+
+
+def _step(player: Player, direction: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+    position = _current_position(player, timeline, now)
+    seq = position.seq + direction
+    paused = replace(player, spot=position, playing=False)
+    if seq > timeline.count:
+        return paused, LATEST_FACT if timeline.growing else LAST
+    if seq < timeline.first or (direction < 0 and seq < timeline.opening()):
+        return paused, EARLIEST_FACT
+    t = timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
+    return replace(paused, spot=TimelinePlace(seq, t), stepped=seq > timeline.first), ""
+
+
+def _jump_to_mark(player: Player, mark: RecordedMark, timeline: FactTimeline) -> tuple[Player, str]:
+    position = TimelinePlace(timeline.position_at(mark.t), mark.t)
+    return replace(player, spot=position, stepped=False, carry=0), mark.label
+
+
+def _next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, str]:
+    if player.spot is None:
+        return player, "No later mark. Press [ for the latest mark."
+    index = bisect_right(timeline.marks, player.spot.t, key=lambda mark: mark.t)
+    if index < len(timeline.marks):
+        return _jump_to_mark(player, timeline.marks[index], timeline)
+    if timeline.growing:
+        return player, NO_LATER_MARK_LIVE
+    return player, "No later mark."
+
+
+def _previous_mark(player: Player, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+    position = _current_position(player, timeline, now)
+    before = position.t - (BEFORE_US if player.playing else 0)
+    index = bisect_left(timeline.marks, before, key=lambda mark: mark.t) - 1
+    if index < 0 or timeline.marks[index].t < timeline.begin_us:
+        return player, NO_EARLIER_MARK
+    return _jump_to_mark(player, timeline.marks[index], timeline)
+
+
+def _change_speed(
+    player: Player, direction: int, timeline: FactTimeline, now: int
+) -> tuple[Player, str]:
+    if player.spot is None and direction > 0:
+        return player, "The live view cannot play faster than real time."
+    pace = min(max(player.pace + direction, 0), len(PLAYBACK_SPEEDS) - 1)
+    position = _current_position(player, timeline, now)
+    # Slowing down the live view starts slow-motion playback from the current position.
+    playing = player.playing or player.spot is None
+    notice = "" if playing else f"Speed set to {_SPEED_LABELS[pace]}. Press space to play."
+    return replace(player, spot=position, pace=pace, playing=playing, carry=0), notice
+
+
+class TimelineView:
+    """A dashboard's timeline, together with the playback position and the view at that position.
+
+    Without `timeline`, the object creates a live buffer, which `observe` fills with each batch of
+    facts. With `timeline`, it plays that recording from the start. `moment` returns the view and
+    the time to draw. This class reads no clock, so the dashboard passes the elapsed time to
+    `advance`.
+    """
+
+    def __init__(
+        self,
+        timeline: FactTimeline | None = None,
+        before: ClusterView | None = None,
+        kept: Sequence[RecordedMark] = (),
+    ) -> None:
+        self.buffer = LiveBuffer(before=before) if timeline is None else None
+        self.timeline: FactTimeline = timeline or self.buffer or LiveBuffer()
+        self.timeline.marks.extend(kept)
+        self.player = Player()
+        if timeline is not None:
+            self.player = Player(first_drawable_position(timeline), playing=True)
+        self._label = ""
+        self._view_position = -1
+        self._view = ClusterView()
+
+    @property
+    def following(self) -> bool:
+        """Whether the display follows new events as they arrive, instead of showing a fixed
+        playback position.
+        """
+        return self.player.spot is None
+
+    @property
+    def at_end(self) -> bool:
+        """Whether playback has reached the last event. This is false while the display follows live
+        events.
+        """
+        return self.player.spot is not None and self.player.spot.seq >= self.timeline.count
+
+    def observe(self, facts: Sequence[Fact], view: ClusterView, now: int) -> None:
+        if self.buffer is not None:
+            self.buffer.add(facts, view, now)
+
+    def rest(self) -> None:
+        """Perform one step of the buffer's deferred compression. Call this between frames."""
+        if self.buffer is not None:
+            self.buffer.rest()
+
+    def press(self, move: Move, now: int) -> str:
+        """Apply a playback command, and return a notice for the user, which may be empty."""
+        self.player, notice = press(self.player, move, self.timeline, now)
+        position = self.player.spot
+        jumped = position is not None and any(
+            mark.t == position.t and mark.label == notice for mark in self.timeline.marks
+        )
+        self._label = notice if jumped else ""
+        return "" if jumped else notice
+
+    def restore_player(self, player: Player) -> None:
+        """Restore an earlier playback state."""
+        self.player = player
+        self._label = ""
+
+    def note(self, t: int, word: str) -> str:
+        """Add a user mark with the label `word` at time `t`, and return a notice for the user."""
+        marks = self.timeline.marks
+        if not self.timeline.count:
+            return "There is nothing to mark yet."
+        if len(marks) >= MARKS_KEPT:
+            return f"The limit of {MARKS_KEPT:,} marks has been reached."
+        insort(
+            marks,
+            RecordedMark(t, word or "marked by hand", "user", self.timeline.count),
+            key=_mark_time,
+        )
+        if self.buffer is None:
+            return "Mark added. Press [ to return to it. The file is unchanged."
+        return MARKED_LIVE
+
+    def user_marks(self) -> list[RecordedMark]:
+        """Return the marks that the user added. They are preserved when a simulation restarts."""
+        return [mark for mark in self.timeline.marks if mark.kind == "user"]
+
+    def seek(self, t: int, now: int) -> str:
+        """Pause at time `t`, and return a notice for the user."""
+        self.player, notice = seek(self.player, t, self.timeline, now)
+        self._label = ""
+        return notice
+
+    def pace(self, times: float, now: int) -> str:
+        """Play at the supported speed that is closest to `times`, and return a notice for the user.
+
+        The live view can only be slowed down.
+        """
+        self.player, notice = play_at_speed(self.player, times, self.timeline, now)
+        return notice
+
+    def advance(self, us: int, now: int) -> None:
+        if self.player.playing:
+            self._label = ""
+            self.player = advance(self.player, self.timeline, us, now)
+
+    def moment(self, view: ClusterView, now: int) -> tuple[ClusterView, int]:
+        """Return the cluster state to display, and its time. Normally these are the live `view` and
+        `now`. If the user has paused or rewound, they come from the playback position.
+        """
+        position = self.player.spot
+        if position is None:
+            return view, now
+        if (
+            position.seq < self.timeline.first
+        ):  # The buffer has dropped this position in the meantime.
+            position = TimelinePlace(self.timeline.first, self.timeline.begin_us)
+            self.player = replace(self.player, spot=position, stepped=False)
+        if position.seq != self._view_position:
+            self._view_position, self._view = position.seq, self.timeline.view(position.seq)
+        return self._view, max(position.t, self._view.at)
+
+    def line(self, now: int) -> TimelineStatus:
+        timeline, player = self.timeline, self.player
+        position = player.spot
+        end = max(now, timeline.end_us) if timeline.growing else timeline.end_us
+        stepped = position is not None and player.stepped and position.seq > timeline.first
+        return TimelineStatus(
+            begin=timeline.begin_us or end,
+            end=end,
+            live=timeline.growing,
+            following=position is None,
+            playing=player.playing,
+            pace=player.speed_label,
+            marks=tuple(timeline.marks),
+            fact=timeline.fact(position.seq)[0] if position is not None and stepped else None,
+            label=self._label,
+        )
+
+
+def _mark_time(mark: RecordedMark) -> int:
+    return mark.t

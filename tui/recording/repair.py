@@ -1,0 +1,125 @@
+"""Repairs a `.rec` file by copying its valid records, without decompressing chunks or views."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from tui.recording.reader import NotARecordingError, Recording
+from tui.recording.rec_format import (
+    FactChunk,
+    PackedView,
+    RecordedMark,
+    RecordingHeader,
+    RecordingIndex,
+)
+from tui.recording.scan import DamageSurvey, RecordReader, gap_facts, scan_records
+from tui.recording.writer import Writer, create
+from tui.view.format import counted
+from tui.view.pack import CODEC, pack
+
+COPIES_MAX: Final = 1_000
+"""Limit on the backups of one damaged file, named `x.rec.damaged`, `x.rec.damaged-2` and so on."""
+
+
+def write_repaired(
+    path: Path, header: RecordingHeader, records: RecordReader, found: DamageSurvey
+) -> str:
+    """Replace a recording with a copy of its valid records, and return a message for the user.
+
+    If the original is damaged, it is kept as a backup. Raises OSError if writing fails, in which
+    case the original is unchanged.
+    """
+    if path.is_symlink():  # Replace the target of a symbolic link, not the link itself.
+        path = path.resolve()
+    temporary = path.with_name(f"{path.name}.mending-{os.getpid()}")
+    file = create(temporary)
+    try:
+        with file:
+            _copy_records(Writer(file, header), records, found)
+        temporary.chmod(path.stat().st_mode & 0o777)
+        backup = "" if found.is_intact else _back_up(path)
+        temporary.replace(path)
+    except BaseException:
+        temporary.unlink(missing_ok=True)
+        raise
+    verb = "is" if found.facts == 1 else "are"
+    message = f"repaired {path}: {counted(found.facts, 'fact')} {verb} intact"
+    if found.damage_summary:
+        message += f"; {found.damage_summary}"
+    return f"{message}; the original file was saved as {backup}" if backup else message
+
+
+def _copy_records(writer: Writer, records: RecordReader, scan: DamageSurvey) -> None:
+    for offset in scan.strange:
+        _, _, next_offset = records.record(offset)
+        writer.copy_raw_record(records.at(offset, next_offset - offset))
+    for t, seq, offset, kind in scan.entries:
+        if kind == "lost":
+            chunk_facts = gap_facts(offset, t)
+            writer.put(FactChunk(t, t, seq, 1, CODEC, pack(chunk_facts.facts, chunk_facts.seen)))
+            continue
+        _, body, _ = records.record(offset)
+        match body:
+            case FactChunk():
+                writer.put(replace(body, seq0=seq))
+            case PackedView() | RecordedMark():
+                writer.put(replace(body, seq=seq))
+            case RecordingHeader() | RecordingIndex() | None:
+                pass
+    writer.end()
+
+
+def _back_up(path: Path) -> Path:
+    """Back up the damaged file under an unused name, and return the path of the backup."""
+    for number in range(1, COPIES_MAX):
+        name = f"{path.name}.damaged" if number == 1 else f"{path.name}.damaged-{number}"
+        backup = path.with_name(name)
+        try:
+            os.link(path, backup)
+        except FileExistsError:
+            continue
+        except OSError:  # The file system doesn't support hard links.
+            if backup.exists():
+                continue
+            path.rename(backup)
+        return backup
+    raise OSError(f"{path.name} already has {COPIES_MAX - 1:,} damaged copies")
+
+
+class RepairFailedError(Exception):
+    """A repair failed and left the file unchanged. The message gives the reason and the next step."""
+
+
+def repair(path: Path) -> str:
+    """Check every record of a recording, repair the file if necessary, and return a message for the
+    user.
+
+    A truncated file gets a footer, and a damaged file keeps all of its valid records.
+
+    Raises the same errors as `Recording`, and NotARecordingError if the file is still being
+    written. Raises RepairFailedError if the repaired copy cannot be written to the same directory.
+    """
+    with Recording(path) as timeline, path.open("rb") as file:
+        if timeline.being_written:
+            raise NotARecordingError(
+                f"cannot repair {path} because it is still being written. Press Ctrl-C in "
+                "the recorder to finish the file.",
+                kind="being-written",
+            )
+        records = RecordReader(file)
+        scan = scan_records(records)
+        if scan.is_intact and scan.ended and not timeline.cut_off:
+            return f"{path} is intact: nothing to repair"
+        try:
+            return write_repaired(path, timeline.header, records, scan)
+        except OSError as error:
+            raise RepairFailedError(
+                f"cannot repair {path}: {error.strerror or error}. The file is unchanged. A "
+                f"repair writes up to {records.size / 1e6:.1f} MB to "
+                f"{path.absolute().parent}. Free some space there, or copy the file to "
+                "another directory and repair the copy."
+            ) from None

@@ -1,0 +1,278 @@
+"""Finds the valid records of a `.rec` file."""
+
+from __future__ import annotations
+
+import os
+import re
+import zlib
+from collections.abc import Iterator
+from typing import BinaryIO, Final
+
+from msgspec import Struct
+
+from cluster.facts import Fact, FactsLost
+from tui.recording.rec_format import (
+    BODY_BYTES_MAX,
+    HEAD,
+    MAGIC,
+    OFFSET,
+    TAIL_BYTES,
+    Body,
+    FactChunk,
+    PackedView,
+    RecordedMark,
+    RecordingHeader,
+    RecordingIndex,
+    decode_body,
+    footer,
+)
+from tui.view.format import counted
+from tui.view.model import OBSERVER
+from tui.view.pack import ChunkFacts, DamagedError
+
+CHUNK_COUNT_MAX: Final = 100_000
+"""Maximum number of facts in a chunk. A chunk with a higher count is treated as damaged."""
+WINDOW_BYTES: Final = 1_048_576
+"""Bytes to read at a time when searching a damaged region. A larger value uses more memory, and a
+smaller value needs more reads.
+"""
+CHECKSUMMED_BYTES_MAX: Final = 1_073_741_824
+"""Maximum number of bytes to checksum per file while searching for valid records.
+
+This limits the delay that a malicious file can cause to about a second. After the limit is reached,
+the rest of the file is treated as lost.
+"""
+_RECORD_START: Final = re.compile(rb"[HESMI](?=.{4}[\x80-\x8f])|Z", re.DOTALL)
+"""Pattern for the possible start of a record: a type letter, a checksum and a msgpack map header.
+"""
+
+Entry = tuple[int, int, int, str]
+"""Location of one record, as (time, sequence number, offset, type).
+
+The sequence number doesn't count lost facts. For a gap, the type is "lost" and the offset is the
+number of missing facts.
+"""
+
+
+class DamageSurvey(Struct):
+    """The result of scanning a file: its valid records in order, and the extent of any damage."""
+
+    entries: list[Entry]
+    strange: list[int]
+    """Offsets of valid records whose type this version doesn't support."""
+    facts: int = 0
+    views: int = 0
+    missing: int = 0
+    """Number of facts that are missing between two readable records."""
+    places: int = 0
+    """Number of byte ranges that contain no valid record."""
+    lost_bytes: int = 0
+    """Total size of the damaged ranges, in bytes."""
+    tail_bytes: int = 0
+    """Size in bytes of the damaged range at the end of the file, or 0 if there is none."""
+    twice: int = 0
+    """Number of duplicate facts in the file."""
+    ended: bool = False
+    """Whether the file ends with a footer and the magic bytes."""
+
+    @property
+    def is_intact(self) -> bool:
+        """Whether the file has no damaged, missing or duplicate records. The footer may be absent."""
+        return not (self.places or self.missing or self.twice)
+
+    @property
+    def damage_summary(self) -> str:
+        """A description of the damage, or an empty string if the file is intact."""
+        parts: list[str] = []
+        if self.places:
+            where = "one place" if self.places == 1 else f"{self.places:,} places"
+            verb = "is" if self.lost_bytes == 1 else "are"
+            parts.append(f"{counted(self.lost_bytes, 'byte')} in {where} {verb} unreadable")
+        if self.missing:
+            verb = "is" if self.missing == 1 else "are"
+            parts.append(f"{counted(self.missing, 'fact')} {verb} missing")
+        if self.twice:
+            verb = "was" if self.twice == 1 else "were"
+            parts.append(f"{counted(self.twice, 'fact')} {verb} duplicated")
+        return ", ".join(parts)
+
+
+class RecordReader:
+    """Random access to the records of an open `.rec` file."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file = file
+        self.size = os.fstat(file.fileno()).st_size
+        self._checksummed_bytes = 0
+
+    def at(self, offset: int, length: int) -> bytes:
+        """Read up to `length` bytes at `offset`. Raises DamagedError if the read fails."""
+        try:
+            self._file.seek(offset)
+            return self._file.read(length)
+        except OSError as error:
+            raise DamagedError(f"reading from disk failed ({error.strerror})") from None
+
+    def record(self, offset: int) -> tuple[str, Body | None, int]:
+        """Read the record at `offset`, and return its type, its body and the offset of the next
+        record.
+
+        The body is None if the type is unknown. Raises DamagedError if the record is invalid.
+        """
+        head = self.at(offset, HEAD.size)
+        if len(head) < HEAD.size:
+            raise DamagedError("the file ends in the middle of a record")
+        length, type_byte, crc = HEAD.unpack(head)
+        if length > min(BODY_BYTES_MAX, self.size - offset - HEAD.size):
+            raise DamagedError("a record extends past the end of the file")
+        data = self.at(offset + HEAD.size, length)
+        if len(data) < length or zlib.crc32(data, zlib.crc32(type_byte)) != crc:
+            raise DamagedError(f"the record at byte {offset:,} is damaged")
+        kind = type_byte.decode("latin-1")
+        return kind, decode_body(kind, data), offset + HEAD.size + length
+
+    def find_next_record(self, offset: int) -> int:
+        """Return the offset of the first valid record at or after `offset`, or the file size if
+        none exists.
+        """
+        while offset < self.size:
+            try:
+                block = self.at(offset, WINDOW_BYTES + HEAD.size)
+            except DamagedError:
+                return self.size
+            for candidate in _RECORD_START.finditer(block):
+                position = candidate.start() - 4  # The 4-byte length precedes the type letter.
+                if position >= 0 and self._is_valid_record(
+                    offset + position, block[position : position + 4]
+                ):
+                    return offset + position
+            offset += WINDOW_BYTES
+        return self.size
+
+    def _is_valid_record(self, offset: int, length: bytes) -> bool:
+        body_bytes = int.from_bytes(length)
+        available_bytes = self.size - offset - HEAD.size
+        if body_bytes > available_bytes or self._checksummed_bytes > CHECKSUMMED_BYTES_MAX:
+            return False
+        self._checksummed_bytes += body_bytes
+        try:
+            self.record(offset)
+        except DamagedError:
+            return False
+        return True
+
+
+def scan_records(records: RecordReader) -> DamageSurvey:
+    """Scan the whole file, and return its valid records and the extent of any damage."""
+    scan = DamageSurvey([], [])
+    sequencer = _Sequencer(scan)
+    for offset, kind, body in _iter_valid_records(records, scan):
+        sequencer.take(offset, kind, body)
+    return scan
+
+
+def _iter_valid_records(
+    records: RecordReader, scan: DamageSurvey
+) -> Iterator[tuple[int, str, Body | None]]:
+    """Yield every valid record except footers, and count the damaged ranges in `scan`."""
+    offset = len(MAGIC)
+    while offset < records.size:
+        scan.ended = False
+        try:
+            kind, body, next_offset = records.record(offset)
+        except DamagedError:
+            valid_offset = records.find_next_record(offset + 1)
+            scan.places += 1
+            scan.lost_bytes += valid_offset - offset
+            scan.tail_bytes = valid_offset - offset if valid_offset == records.size else 0
+            offset = valid_offset
+            continue
+        if kind == "Z":
+            offset = next_offset
+            while records.at(offset, len(MAGIC)) == MAGIC:
+                # The magic bytes appear twice where two files were concatenated.
+                offset += len(MAGIC)
+                scan.ended = True
+            continue
+        yield offset, kind, body
+        offset = next_offset
+
+
+class _Sequencer:
+    """A filter for scanned records that renumbers facts, drops duplicates and detects gaps."""
+
+    def __init__(self, found: DamageSurvey) -> None:
+        self._scan = found
+        self._expected_seq = -1
+        """Expected sequence number of the next record in the file's numbering, or -1 before the
+        first.
+        """
+        self._position = 0
+        """Sequence number of the next record after renumbering."""
+        self._last_time = 0
+        self._seen_marks: set[tuple[int, str]] = set()
+
+    def take(self, offset: int, kind: str, body: Body | None) -> None:
+        scan = self._scan
+        match body:
+            case FactChunk():
+                self._add_chunk(offset, body)
+            case PackedView() if self._advance_to(body.seq, body.t):
+                scan.entries.append((body.t, self._position, offset, kind))
+                scan.views += 1
+            case RecordedMark() if (body.t, body.label) not in self._seen_marks:
+                self._seen_marks.add((body.t, body.label))
+                scan.entries.append((body.t, self._position, offset, kind))
+            case None:
+                scan.strange.append(offset)
+            case PackedView() | RecordedMark() | RecordingHeader() | RecordingIndex():
+                pass
+
+    def _add_chunk(self, offset: int, chunk: FactChunk) -> None:
+        if not 0 < chunk.count <= CHUNK_COUNT_MAX:
+            return
+        if not self._advance_to(chunk.seq0, chunk.t0):
+            self._scan.twice += chunk.count
+            return
+        self._scan.entries.append((chunk.t0, self._position, offset, "E"))
+        self._scan.facts += chunk.count
+        self._expected_seq += chunk.count
+        self._position += chunk.count
+        self._last_time = max(chunk.t1, chunk.t0)
+
+    def _advance_to(self, seq: int, t: int) -> bool:
+        """Advance the scan to a record's sequence number and time. If sequence numbers were
+        skipped, add an entry for the gap.
+
+        Return False if the record is older than the current position.
+        """
+        if self._expected_seq < 0:
+            self._expected_seq = self._position = seq
+        if seq < self._expected_seq or t < self._last_time:
+            return False
+        if seq > self._expected_seq:
+            missing = seq - self._expected_seq
+            self._scan.entries.append((t, self._position, missing, "lost"))
+            self._scan.missing += missing
+            self._expected_seq = seq
+            self._position += 1
+        self._last_time = t
+        return True
+
+
+def gap_facts(missing: int, t: int) -> ChunkFacts:
+    """Return a chunk that fills a gap in a damaged recording. The chunk contains one `FactsLost`
+    event with the number of missing events.
+    """
+    return ChunkFacts([Fact(OBSERVER, 0, 0, t, t, FactsLost(missing), (), "inferred")], [t])
+
+
+def last_index_offset(records: RecordReader) -> int:
+    """Read the file's footer, and return the offset of the last index record. Return -1 if there is
+    no footer.
+    """
+    tail = records.at(max(0, records.size - TAIL_BYTES), TAIL_BYTES)
+    if len(tail) < TAIL_BYTES or not tail.endswith(MAGIC):
+        return -1
+    offset = int(OFFSET.unpack_from(tail, HEAD.size)[0])
+    return offset if tail == footer(offset) else -1
