@@ -337,7 +337,7 @@ def _slopes(
         rank = (3 if is_highlighted else 1) + (1 if arrow.lost else 0)
         pen = (role if is_highlighted else "rule", "bad" if is_highlighted else "faint", rank, 1.0)
         crosses += _slope(dots, picture, slope, median_length, pen)
-    for slope in (*untraced(story), *_copied(story)):
+    for slope in (*untraced(story), *copy_slopes(story)):
         crosses += _slope(dots, picture, slope, median_length, ("muted", "faint", 0, 3.0))
     dots.onto(frame, 0, picture.top, scene.glyphs)
     return [cross for cross in crosses if 0 <= cross[0] < frame.width]
@@ -365,7 +365,7 @@ def untraced(story: Story) -> list[MessageSlope]:
     return slopes
 
 
-def _copied(story: Story) -> list[MessageSlope]:
+def copy_slopes(story: Story) -> list[MessageSlope]:
     """Return lines to draw for replication messages that were not traced, one per replica. Each
     line spans the whole duration of the write.
     """
@@ -713,7 +713,7 @@ def _symbol_legend(scene: Scene, story: Story) -> str:
     parts = [f"{glyph} {meaning}" for glyph, meaning in meanings.items() if glyph in drawn]
     if crosses:
         parts.append(f"{glyphs.no} {', or '.join(crosses)}")
-    if untraced(story) or _copied(story):
+    if untraced(story) or copy_slopes(story):
         parts.append("dotted: not traced")
     return "  ".join(parts)
 

@@ -602,7 +602,7 @@ def _describe_finished_incident(
             )
         ]
     parts: list[str] = []
-    declared, hint_outcomes = _declared_after(incident), hint_outcome_texts(related)
+    declared, hint_outcomes = time_to_declare_us(incident), hint_outcome_texts(related)
     if declared and not any(i.removed for i in related):
         parts.append(f"declared dead after {duration(declared)}")
     away, recovery = outage_and_recovery(related)
@@ -731,7 +731,7 @@ def detection_time_us(incident: Incident) -> int:
     return dead.ended - incident.began if dead.ended and not dead.overtaken else 0
 
 
-def _declared_after(incident: Incident) -> int:
+def time_to_declare_us(incident: Incident) -> int:
     """Return the microseconds until the failed node was declared dead, or 0 if not every node
     marked it as dead.
 
@@ -754,7 +754,7 @@ def summary(incident: Incident, now: int) -> str:
         noticed = incident.stage("suspected").began
         return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
     parts: list[str] = []
-    if declared := _declared_after(incident):
+    if declared := time_to_declare_us(incident):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
         parts.append(stage_count(incident.stage("rebuilt")))
