@@ -20,8 +20,9 @@ from talk.stage.simulated import SimulatedBackend
 from tui.dashboard.key_inspector import read_replica
 from tui.sources.http_keys import HttpKeyStore
 from tui.sources.simulated_keys import as_copies, with_result
+from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
-from tui.view.model import ClusterView, KeyCopy, NodeView
+from tui.view.model import ClusterView, NodeView
 
 NO_CLUSTER: Final = "The lesson's cluster is not running."
 

@@ -7,9 +7,9 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
 from tui.status.details.key_detail import locate_key, relation, value_text
-from tui.status.health.masters import architecture_of, leaders
 from tui.status.state.coverage import common_ring, node_state
-from tui.view.model import KeyCopy
+from tui.status.state.masters import architecture_of, leaders
+from tui.view.key_inspection import KeyCopy
 
 
 def paint_key_panel(

@@ -39,7 +39,7 @@ from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.sheets.sheet import centered
-from tui.view.model import KeyCopy
+from tui.view.key_inspection import KeyCopy
 
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US
 _LARGE: Final = Box(0, 0, 110, 30)

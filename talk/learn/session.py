@@ -18,7 +18,7 @@ from talk.stage.claims import describe_predicate
 from talk.stage.evidence import KeyEvidence
 from talk.stage.performance import Performance, SlideOutcome
 from tui.status.state.agreement import live_observers
-from tui.view.model import KeyCopy
+from tui.view.key_inspection import KeyCopy
 
 TICK_US: Final = 100 * MS
 POLL_US: Final = 400 * MS

@@ -21,9 +21,9 @@ from tui.screens.panels.ring_state import key_location
 from tui.screens.panels.stages import shown_incident, stages_of
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
-from tui.status.health.masters import architecture_of
+from tui.status.state.masters import architecture_of
 from tui.status.stories.sequence import sequence_of
-from tui.status.stories.story import title
+from tui.status.stories.story_text import title
 
 STAGES_ROWS: Final = 5
 """Height of the panel with the strip of recovery stages, in rows."""

@@ -33,8 +33,9 @@ from cluster.facts import (
     WritesDiscarded,
 )
 from cluster.membership.members import MemberState, NodeId
+from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView, KeyCopy
+from tui.view.model import ClusterView
 
 _Key = TypeVar("_Key")
 KEPT_MAX: Final = 10_000

@@ -25,10 +25,10 @@ from cluster.facts import (
 from cluster.membership.members import MemberState, NodeId
 from talk.deck.model import Relation
 from talk.stage.evidence import REPORTS, UNKNOWN, Evidence, MeasuredValue
-from tui.status.health.masters import leaders
 from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import agreement, live_observers
 from tui.status.state.coverage import common_ring, partitions_by_replica_count, replicas_per_member
+from tui.status.state.masters import leaders
 
 # --- data: acknowledged writes, lost writes and replicas -------------------------------------------
 

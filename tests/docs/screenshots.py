@@ -33,8 +33,9 @@ from tui.recording.rec_format import TimelineStatus
 from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
 from tui.sources.simulated_keys import as_copies, with_result
+from tui.view.key_inspection import Inspection
 from tui.view.key_operation import KeyOperation, describe_operation
-from tui.view.model import ClusterView, Inspection, Simulated
+from tui.view.model import ClusterView, Simulated
 
 IMAGES: Final = Path(__file__).parents[2] / "docs" / "images"
 ELIXIR_RECORDING: Final = Path(__file__).parents[1] / "tui" / "export" / "elixir.rec"

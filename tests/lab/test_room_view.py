@@ -12,7 +12,8 @@ from cluster.lab.room_load import RoomPlayers, RoomsOptions
 from cluster.membership.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.cli.http_requests import send_request
-from tui.status.health.rooms import check_rooms, home_of
+from tui.status.details.room_lanes import home_of
+from tui.status.health.rooms import check_rooms
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 ROOMS = 24

@@ -22,10 +22,11 @@ from cluster.undecodable import UNDECODABLE
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.status.details.key_detail import locate_key, query_unavailable_reason, used_keys
-from tui.status.health.masters import architecture_of
 from tui.status.state.coverage import common_ring
+from tui.status.state.masters import architecture_of
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading, NodeView
+from tui.view.key_inspection import Inspection, KeyCopy, KeyReading
+from tui.view.model import ClusterView, NodeView
 
 ROUND_S: Final = 1.0
 """Seconds between two rounds."""

@@ -19,7 +19,7 @@ from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
 from tui.status.details.applications import adjacent_application
 from tui.status.details.metrics import PlotName, next_plot, plot_at
-from tui.status.health.rooms import next_room
+from tui.status.details.room_lanes import next_room
 from tui.status.state.coverage import common_ring
 from tui.status.state.observed import adjacent_ring, shown_ring
 from tui.status.stories.story_selection import (

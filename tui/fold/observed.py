@@ -15,7 +15,8 @@ from cluster.facts import (
 from cluster.observed import NodeRecovery, ObservedGroup, ObservedRing
 from tui.status.state.observed import ring_title, skipped_text, stage_progress
 from tui.view.format import Phrase, counted, duration
-from tui.view.model import RECOVERIES_MAX, ObservedState
+from tui.view.model import ObservedState
+from tui.view.rooms import RECOVERIES_MAX
 
 Observation = (
     GroupsObserved

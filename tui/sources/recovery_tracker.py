@@ -18,7 +18,7 @@ from cluster.observed import NamedProcess, NodeRecovery, ProcessMove, RecoverySt
 from tui.engines.poll import Poll
 from tui.sources.sanitize import safe_stage
 from tui.view.format import joined
-from tui.view.model import RECOVERIES_MAX
+from tui.view.rooms import RECOVERIES_MAX
 
 MOVES_MAX: Final = 200
 """Maximum number of processes that are listed for one failure. Further ones are only counted."""

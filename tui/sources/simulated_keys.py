@@ -12,8 +12,8 @@ from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.manual_requests import RequestResult
 from cluster.store.crdt import typed
 from cluster.store.versions import Versions, live_siblings
+from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, KeyOutcome, display_value
-from tui.view.model import KeyCopy
 
 
 def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:

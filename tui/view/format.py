@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence, Sized
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
@@ -243,3 +243,20 @@ def short_names(names: Iterable[str], room: int) -> dict[str, str]:
         if max(map(text_width, shorter), default=0) <= room and len({*shorter}) == len(full_names):
             return dict(zip(full_names, shorter, strict=True))
     return {}
+
+
+def agreeing(names: Sized, singular: str, plural: str) -> str:
+    """Return `singular` if there is exactly one name, and `plural` otherwise."""
+    return singular if len(names) == 1 else plural
+
+
+def with_verb(names: Sequence[NodeId], singular: str, plural: str, most: int = 5) -> str:
+    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `most`
+    nodes are counted instead of listed.
+    """
+    return f"{joined(list(names), most)} {agreeing(names, singular, plural)}"
+
+
+def capitalized(text: str) -> str:
+    """Return `text` with an uppercase first letter."""
+    return text[:1].upper() + text[1:]

@@ -21,6 +21,7 @@ from tui.dashboard.feed import KEY_MARK
 from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node
 from tui.dashboard.options import DashboardOptions
 from tui.line_editor import LINE_MAX
+from tui.view.key_inspection import KeyCopy, KeyReading
 from tui.view.key_operation import (
     KeyOperation,
     KeyOutcome,
@@ -28,7 +29,7 @@ from tui.view.key_operation import (
     display_value,
     mark_label,
 )
-from tui.view.model import ClusterView, KeyCopy, KeyReading
+from tui.view.model import ClusterView
 from tui.web.dashboard_page import RelayedApp, ViewerOperation, ViewerRelay, encode_message
 from tui.web.viewer import ViewerSource
 

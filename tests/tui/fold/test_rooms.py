@@ -47,8 +47,8 @@ from tests.tui.rooms_story import (
 )
 from tui.fold.fold import fold
 from tui.status.text.event_log import burst_phrase, recovery_phrase
-from tui.view import model
 from tui.view.model import EVENTS_MAX, LAB, ClusterView
+from tui.view.rooms import FLIGHTS_MAX, TRAIL_MAX
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 Tell = Callable[[], tuple[Fact, ...]]
@@ -379,8 +379,8 @@ def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(400):  # far apart: no burst
         teller.crash("room-3", START + (10 + 4 * number) * SECOND)
     view = fold(ClusterView(), teller.sorted())
-    assert len(view.rooms.flights) == model.FLIGHTS_MAX
-    assert len(view.rooms.by_name["room-3"].trail) == model.TRAIL_MAX
+    assert len(view.rooms.flights) == FLIGHTS_MAX
+    assert len(view.rooms.by_name["room-3"].trail) == TRAIL_MAX
     assert len(view.events) == EVENTS_MAX
     assert len(view.rooms.bursts) <= 24
     monkeypatch.setattr("tui.fold.rooms.ROOMS_SEEN_MAX", 10)

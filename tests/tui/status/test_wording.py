@@ -12,7 +12,8 @@ import pytest
 from tests.tui.status.scenarios import SCENARIOS
 from tui.scene import Scene
 from tui.screens.panels.forecast import forecasts
-from tui.status.health.alarms import alarms, reason_text
+from tui.status.details.next_steps import reason_text
+from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict
 
 pytestmark = pytest.mark.wording

@@ -24,7 +24,7 @@ from tui.cli.text.layout import clock, table
 from tui.fold.fold import fold
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import agreement
-from tui.status.text.incident_text import stage_count, summary, what_happened
+from tui.status.text.incident_summary import stage_count, summary, what_happened
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
 

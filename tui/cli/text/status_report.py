@@ -27,10 +27,10 @@ from tui.cli.text.observed_report import (
     recovery_status,
     ring_status,
 )
-from tui.status.health.alarms import alarms, reason_text
+from tui.status.details.next_steps import reason_text
+from tui.status.health.alarms import alarms
 from tui.status.health.checks import rings
 from tui.status.health.findings import findings
-from tui.status.health.masters import architecture_of
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import Agreement, agreement
@@ -41,6 +41,7 @@ from tui.status.state.coverage import (
     replicas_per_member,
     state_of,
 )
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports
 from tui.status.text.event_log import disk_cause
 from tui.status.text.external_systems import with_advice

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
-from tui.status.health.masters import architecture_of
+from tui.status.state.masters import architecture_of
 from tui.view.text_width import text_width
 
 GAP: Final = 2

@@ -21,7 +21,8 @@ from tui.screens.panels.stages import recent_incident
 from tui.status.state.system import engine_info
 from tui.status.text.event_rows import EventRow, highlights, line_sentence
 from tui.view.format import NAME, counted, duration
-from tui.view.model import EVENTS_MAX, EventLine, Memo
+from tui.view.memo import Memo
+from tui.view.model import EVENTS_MAX, EventLine
 
 SIDE_BY_SIDE_WIDTH: Final = 170
 SUMMARY_WIDTH: Final = 72

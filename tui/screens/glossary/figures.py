@@ -9,7 +9,6 @@ from cluster.membership.members import NodeId
 from tui.scene import Scene
 from tui.screens.glossary.entry import Words
 from tui.status.details.node_detail import NOW_US, node_sentence, trend
-from tui.status.health.masters import architecture_of, leaders
 from tui.status.state.agreement import agreement, is_live
 from tui.status.state.coverage import (
     StateName,
@@ -18,6 +17,7 @@ from tui.status.state.coverage import (
     partitions_by_replica_count,
     replicas_per_member,
 )
+from tui.status.state.masters import architecture_of, leaders
 from tui.view.format import counted, duration, joined, latency, listed
 from tui.view.model import NodeView, Sample
 from tui.view.series import operations

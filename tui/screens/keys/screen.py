@@ -38,8 +38,8 @@ from tui.status.state.placement import Location, locate_key
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import StatusLine, counted, latency, listed, running_duration
+from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy, KeyReading
 from tui.view.key_operation import describe_operation, shorten
-from tui.view.model import CopyRelation, Inspection, KeyCopy, KeyReading
 from tui.view.text_width import text_width
 
 USED_MAX: Final = 200

@@ -26,7 +26,8 @@ from tui.status.state.agreement import Agreement, agreement, suspected_by_majori
 from tui.status.state.system import engine_info, has_suspect_state, never_responded
 from tui.status.text.event_log import belief_text
 from tui.view.format import counted, duration, latency, listed
-from tui.view.model import Belief, Memo
+from tui.view.memo import Memo
+from tui.view.model import Belief
 from tui.view.series import Series
 from tui.view.text_width import text_width
 

@@ -9,27 +9,12 @@ that are neither its causes nor its effects.
 
 from __future__ import annotations
 
-from typing import Final
-
-from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts import (
-    Fact,
-    FactId,
-    HintStored,
     MemberChanged,
-    MessageReceived,
-    MessageSent,
-    OperationFinished,
-    OperationStarted,
-    ProbeMissed,
-    SuspicionConfirmed,
-    SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
-from tui.draw.axis import CutTimeAxis, StepAxis, cut_time_axis
-from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
+from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
@@ -38,144 +23,33 @@ from tui.screens.chrome.painter import fit, paint_chrome
 from tui.screens.messages.sequence_panel import paste_with_hits
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
+from tui.screens.messages.true_scale import (
+    StoryLayout,
+    copy_slopes,
+    drawable,
+    lay_out_story,
+    mark_of,
+    paint_lanes,
+    untraced,
+)
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.status.health.cluster_state import cluster_state
-from tui.status.state.coverage import node_state
-from tui.status.stories.sequence import FAMILY_ROLES, has_client
-from tui.status.stories.story import (
-    SideMessage,
-    Story,
-    StoryStep,
-    StoryTopic,
-    concurrent_gossip,
+from tui.status.stories.sequence import has_client
+from tui.status.stories.story import SideMessage, Story, StoryStep, StoryTopic, concurrent_gossip
+from tui.status.stories.story_playback import is_current
+from tui.status.stories.story_selection import displayed_story, keep_stories
+from tui.status.stories.story_text import (
     describe_step,
     hidden_messages_text,
     message_counts_text,
-    step_label,
     summarize_story,
     title,
 )
-from tui.status.stories.story_playback import is_current
-from tui.status.stories.story_selection import displayed_story, keep_stories, visible_step_range
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import StatusLine, counted, latency, listed
-from tui.view.message_rates import family_of
+from tui.view.format import StatusLine, counted, listed
 
 # --- layout ---------------------------------------------------------------------------------------
-
-AT_ONCE_US: Final = 50
-SPREAD: Final = 7
-"""Maximum number of rows between two lanes."""
-TIMES: Final = 12
-"""Width of the time margin in the rotated diagram."""
-LANE_LEAST: Final = 9
-LANE_MOST: Final = 26
-"""Maximum number of columns between two lanes of the rotated diagram."""
-
-
-class StoryLayout(Struct, frozen=True):
-    axis: CutTimeAxis | StepAxis
-    rows: dict[NodeId, int]
-    """The row of each lane, or its column in the rotated diagram."""
-    folded: tuple[NodeId, ...]
-    steps: tuple[StoryStep, ...]
-    """The steps that are drawn."""
-    shown: tuple[int, int]
-    """The range of those steps in the story."""
-    top: int
-    bottom: int
-    """The rows of lanes and slopes, both included."""
-
-    @property
-    def turned(self) -> bool:
-        """Whether the diagram is rotated, so that the lanes are vertical."""
-        return isinstance(self.axis, StepAxis)
-
-    def cell(self, along: int, across: int) -> tuple[int, int]:
-        """Convert a position along the time axis and across the lanes to (x, y)."""
-        return (across, along) if self.turned else (along, across)
-
-
-def moment_of(fact: Fact) -> int:
-    """Return an event's timestamp, rounded for drawing. The rounding gives the same time to events
-    that one input caused.
-    """
-    return fact.hlc // AT_ONCE_US * AT_ONCE_US
-
-
-def moment(step: StoryStep) -> int:
-    return moment_of(step.fact)
-
-
-def lay_out_story(
-    scene: Scene, story: Story, place: tuple[int, int], size: tuple[int, int]
-) -> StoryLayout:
-    """Lay out the node lanes and the time axis of a trace. `place` is (x, y) and `size` is (width,
-    height), in cells.
-    """
-    if scene.look.turned:
-        return _lay_out_rotated(scene, story, place, size)
-    (x, y), (width, height) = place, size
-    rows = max(1, height - 1)
-    participants = _participants(scene, story)
-    drawn = _busiest(story, participants, max(1, (rows + 1) // 2))
-    gap = max(1, min(SPREAD, (rows - 1) // (len(drawn) - 1))) if len(drawn) > 1 else 1
-    wide = width >= 100
-    end = max(x + 12, x + width - (20 if wide else 12))
-    first, after = visible_step_range(story, scene.look)
-    steps = story.steps[first:after]
-    times = [moment(step) for step in steps]
-    axis = cut_time_axis(times, x + 8, end, 12 if wide else 8, 14 if wide else 9)
-    lanes = {name: y + 1 + place * gap for place, name in enumerate(drawn)}
-    folded = tuple(name for name in participants if name not in lanes)
-    ends = min(lanes.values()), max(lanes.values())
-    return StoryLayout(axis, lanes, folded, steps, (first, after), *ends)
-
-
-def _lay_out_rotated(
-    scene: Scene, story: Story, place: tuple[int, int], size: tuple[int, int]
-) -> StoryLayout:
-    """Lay out the trace diagram with time running downward. If not all rows fit, the rows around
-    the selected step are shown.
-    """
-    (x, y), (width, height) = place, size
-    rows = max(1, height - 1)
-    participants = _participants(scene, story)
-    room = max(1, width - TIMES - 2)
-    drawn = _busiest(story, participants, max(1, room // LANE_LEAST))
-    gap = min(LANE_MOST, room // len(drawn))
-    first, after = visible_step_range(story, scene.look)
-    while after - first > 1 and len(_picture_moments(story, first, after)) > rows:
-        first, after = visible_step_range(story, scene.look, after - first - 1)
-    times = _picture_moments(story, first, after)
-    item = max(1, min(3, (rows - 1) // max(1, len(times) - 1)))
-    axis = StepAxis(times, y + 1, item)
-    lanes = {name: x + TIMES + place * gap for place, name in enumerate(drawn)}
-    folded = tuple(name for name in participants if name not in lanes)
-    return StoryLayout(
-        axis, lanes, folded, story.steps[first:after], (first, after), y + 1, axis.last
-    )  # fmt: skip
-
-
-def _picture_moments(story: Story, first: int, after: int) -> tuple[int, ...]:
-    return tuple(sorted({moment(step) for step in story.steps[first:after]}))
-
-
-def _participants(scene: Scene, story: Story) -> list[NodeId]:
-    participants = [name for name in scene.view.nodes if name in story.lanes]
-    return participants + [name for name in story.lanes if name not in participants]
-
-
-def _busiest(story: Story, names: list[NodeId], most: int) -> list[NodeId]:
-    """Return the `most` nodes with the most steps, in the order of `names`."""
-    if len(names) <= most:
-        return names
-    steps = dict.fromkeys(names, 0)
-    for step in story.steps:
-        steps[step.fact.node] += 1
-    ranked = sorted(names, key=lambda name: (name != story.about, -steps[name]))[:most]
-    return [name for name in names if name in ranked]
 
 
 # --- drawing --------------------------------------------------------------------------------------
@@ -183,374 +57,14 @@ def _busiest(story: Story, names: list[NodeId], most: int) -> list[NodeId]:
 # A message with no reported arrival is dotted, and ends in a cross before the receiver's lane.
 # Symbols are drawn over slopes, and slopes over lanes. A zoomed diagram clips slopes at its edges.
 
-WORD_LEAST: Final = 8
-"""Minimum length of a truncated label."""
-_SHORTER: Final = {"pingreq": "probes"}
-"""Short lane labels for received messages, by message kind."""
-
-
-def paint_lanes(
-    frame: Frame,
-    scene: Scene,
-    story: Story,
-    picture: StoryLayout,
-    gossip: list[SideMessage],
-) -> None:
-    """Draw the diagram of a trace, with one line per node and the messages between the nodes. Steps
-    that are unrelated to the selected step are dimmed.
-    """
-    chosen = scene.look.step
-    highlighted = story.path(chosen) if chosen is not None and story.step(chosen) else None
-    for name in picture.rows:
-        spoke = any(step.fact.node == name for step in story.steps)
-        _lane(frame, scene, picture, name, spoke=spoke)
-    crosses = _slopes(frame, scene, story, picture, highlighted, gossip)
-    if isinstance(picture.axis, CutTimeAxis):
-        _cut_marks(frame, scene, picture, picture.axis)
-        _times(frame, picture, picture.axis)
-    else:
-        _moments(frame, picture.axis)
-    _marks(frame, scene, story, picture, highlighted)
-    for x, y, role in crosses:
-        frame.text(x, y, SETS[scene.glyphs].no, role, bold=True)
-
 
 # --- lanes and axis ------------------------------------------------------------------------------
-
-
-def _moments(frame: Frame, axis: StepAxis) -> None:
-    """Label each row with the time since the start of the trace."""
-    for at in axis.times:
-        text = "0" if at == axis.began else f"+{latency(at - axis.began)}"
-        frame.right(TIMES - 2, axis.column(at), text, "muted")
-
-
-def _times(frame: Frame, picture: StoryLayout, axis: CutTimeAxis) -> None:
-    """Label each segment of the time axis with its start time, and each omitted idle period with
-    its duration.
-    """
-    y = min(picture.rows.values()) - 1
-    free = 0
-    for place, piece in enumerate(axis.pieces):
-        text = "0" if not place else f"+{latency(piece.since - axis.began)}"
-        if piece.left >= free:
-            free = frame.text(piece.left, y, text, "muted") + 1
-        if place < len(axis.cuts):
-            cut = axis.cuts[place]
-            wide = cut.right - cut.left >= 12
-            label = f"{latency(cut.us)} gap" if wide else latency(cut.us)
-            if cut.left + 1 >= free:
-                free = frame.text(cut.left + 1, y, label[: cut.right - cut.left], "faint") + 1
-    last = axis.pieces[-1]
-    text = f"+{latency(last.until - axis.began)}"
-    if last.until > last.since and last.right - len(text) > free:
-        frame.right(last.right, y, text, "muted")
-
-
-def _name_role(scene: Scene, name: NodeId) -> str:
-    return "selection" if name == scene.selected else "title"
-
-
-def _lane(frame: Frame, scene: Scene, picture: StoryLayout, name: NodeId, *, spoke: bool) -> None:
-    """Draw the line that represents one node in the trace diagram. A node that took part in the
-    trace is drawn as running, even if it failed later.
-    """
-    known = name in scene.view.nodes and not spoke
-    state = node_state(scene.view, name, scene.now) if known else None
-    glyphs = SETS[scene.glyphs]
-    away = state is not None and state.word in ("dead", "removed", "gone", "left")
-    if picture.turned:
-        x = picture.rows[name]
-        end = frame.text(x, picture.top - 1, fit(name, LANE_LEAST - 4), _name_role(scene, name),
-                         bold=True)  # fmt: skip
-        if state is not None and not state.well:
-            frame.text(end + 1, picture.top - 1, state.glyph(scene.glyphs), state.role, bold=True)
-        mark = "|" if scene.glyphs == "ascii" else "┆" if away else "│"
-        for y in range(picture.top, picture.bottom + 1):
-            frame.text(x, y, mark, "rule")
-        frame.hit(x, picture.top - 1, LANE_LEAST - 2, 1, name)
-        return
-    y = picture.rows[name]
-    frame.text(1, y, fit(name, 4), _name_role(scene, name), bold=True)
-    if state is not None and not state.well:
-        frame.text(6, y, state.glyph(scene.glyphs), state.role, bold=True)
-    line = f"{glyphs.cut} " if away else glyphs.line
-    left = picture.axis.column(picture.axis.began) - 1
-    width = frame.width - 1 - left
-    frame.text(left, y, (line * width)[: max(0, width)], "rule")
-    frame.hit(0, y, 7, 1, name)
-
-
-def _cut_marks(frame: Frame, scene: Scene, picture: StoryLayout, axis: CutTimeAxis) -> None:
-    """Draw a dotted line across the lanes wherever an idle period is omitted from the time axis."""
-    mark = "┆" if scene.glyphs != "ascii" else ":"
-    top, bottom = picture.top, picture.bottom
-    for cut in axis.cuts:
-        for y in range(top - 1, bottom + 1):
-            if y >= top or frame.chars[y][cut.left] == " ":
-                frame.text(cut.left, y, mark, "faint")
-        for y in picture.rows.values():
-            frame.text(cut.left + 1, y, " " * (cut.right - cut.left - 1))
 
 
 # --- messages ------------------------------------------------------------------------------------
 
 
-Crosses = list[tuple[int, int, str]]
-"""The column, row and role of the cross of each lost message."""
-
-
-class MessageSlope(Struct, frozen=True):
-    """A message between two lanes, with its times as they are drawn."""
-
-    source: NodeId
-    to: NodeId
-    sent: int
-    received: int | None
-    lost: bool
-
-
-def _slopes(
-    frame: Frame,
-    scene: Scene,
-    story: Story,
-    picture: StoryLayout,
-    highlighted: frozenset[FactId] | None,
-    gossip: list[SideMessage],
-) -> Crosses:
-    """Draw the messages, and return the positions of the crosses for lost messages."""
-    dots = DotRaster(frame.width, picture.bottom - picture.top + 1)
-    crosses: Crosses = []
-    median_length = _median_slope(story, picture)
-    for item in gossip:
-        slope = MessageSlope(item.sent.node, item.to, moment_of(item.sent),
-                  None if item.received is None else moment_of(item.received), item.lost)  # fmt: skip
-        crosses += _slope(dots, picture, slope, median_length, ("faint", "faint", 0, 2.0))
-    for arrow in story.arrows:
-        sent, arrival = story.step(arrow.sent), story.step(arrow.received)
-        if sent is None:
-            continue
-        received = None if arrival is None else moment(arrival)
-        slope = MessageSlope(sent.fact.node, arrow.to, moment(sent), received, arrow.lost)
-        is_highlighted = highlighted is None or arrow.sent in highlighted
-        role = "bad" if arrow.lost else FAMILY_ROLES[family_of(arrow.kind)]
-        rank = (3 if is_highlighted else 1) + (1 if arrow.lost else 0)
-        pen = (role if is_highlighted else "rule", "bad" if is_highlighted else "faint", rank, 1.0)
-        crosses += _slope(dots, picture, slope, median_length, pen)
-    for slope in (*untraced(story), *copy_slopes(story)):
-        crosses += _slope(dots, picture, slope, median_length, ("muted", "faint", 0, 3.0))
-    dots.onto(frame, 0, picture.top, scene.glyphs)
-    return [cross for cross in crosses if 0 <= cross[0] < frame.width]
-
-
-def untraced(story: Story) -> list[MessageSlope]:
-    """Return lines to draw for messages that were not traced. Such a message is inferred when a
-    node learned of a membership change from another node.
-    """
-    arrived = {arrow.received for arrow in story.arrows}
-    slopes: list[MessageSlope] = []
-    for place, step in enumerate(story.steps):
-        change = step.fact.payload
-        if not isinstance(change, MemberChanged) or change.teller in (step.fact.node, ""):
-            continue
-        if any(cause in arrived for cause in step.causes):
-            continue
-        known = [
-            item for item in story.steps[:place]
-            if item.fact.node == change.teller and isinstance(item.fact.payload, MemberChanged)
-        ]  # fmt: skip
-        at = moment(step)
-        since = min(at, moment(known[-1])) if known else at
-        slopes.append(MessageSlope(change.teller, step.fact.node, since, at, lost=False))
-    return slopes
-
-
-def copy_slopes(story: Story) -> list[MessageSlope]:
-    """Return lines to draw for replication messages that were not traced, one per replica. Each
-    line spans the whole duration of the write.
-    """
-    begun = moment(story.steps[0])
-    return [
-        MessageSlope(step.fact.node, name, begun, moment(step), lost=False)
-        for step, name in story.unseen_copies
-    ]
-
-
-def drawable(picture: StoryLayout, message: SideMessage) -> bool:
-    """Return whether a background message, such as gossip, can be drawn in the trace diagram. Both
-    of its nodes must be shown, and the time axis must cover its times.
-    """
-    ends = [message.sent] if message.received is None else [message.sent, message.received]
-    lanes = message.sent.node in picture.rows and message.to in picture.rows
-    return lanes and all(picture.axis.covers(moment_of(end)) for end in ends)
-
-
-def _slope(
-    dots: DotRaster,
-    picture: StoryLayout,
-    slope: MessageSlope,
-    median_length: int,
-    pen: tuple[str, str, int, float],
-) -> Crosses:
-    """Draw one message. `pen` contains the line's colour role, the colour role of the cross for a
-    lost message, the drawing priority and the dot spacing.
-    """
-    if slope.source not in picture.rows or slope.to not in picture.rows:
-        return []
-    role, crossed, rank, every = pen
-    span = _within(picture, slope)
-    if span is None:
-        return []
-    here, there = picture.rows[slope.source], picture.rows[slope.to]
-    along0 = picture.axis.column(slope.sent)
-    along1 = (
-        along0 + median_length if slope.received is None else picture.axis.column(slope.received)
-    )
-    if picture.turned:
-        along1 = min(along1, picture.bottom)
-    ends = (along0, here), (along1, there)
-    if slope.received is not None and span != (0.0, 1.0):
-        ends = tuple((along, here + (there - here) * part)
-                     for along, part in zip((along0, along1), span, strict=True))  # fmt: skip
-    start, end = (_dot(picture, *item) for item in ends)
-    if slope.received is None:
-        start, end = start, _part(start, end, turned=picture.turned)
-        every = max(3.0, every)
-    dots.line(start, end, ink_index(Ink(role)), rank=rank, every=every)
-    if not slope.lost:
-        return []
-    x, y = int(end[0]) // DOTS_X, int(end[1]) // DOTS_Y + picture.top
-    return [(min(x, dots.width - 2), y, crossed)]
-
-
-def _within(picture: StoryLayout, slope: MessageSlope) -> tuple[float, float] | None:
-    """Return the visible part of a message's path as fractions from 0 to 1, or None if none is
-    visible.
-    """
-    since, until = moment(picture.steps[0]), moment(picture.steps[-1])
-    received = slope.sent if slope.received is None else slope.received
-    if max(slope.sent, received) < since or min(slope.sent, received) > until:
-        return None
-    if received <= slope.sent:
-        return 0.0, 1.0
-    took = received - slope.sent
-    return max(0.0, (since - slope.sent) / took), min(1.0, (until - slope.sent) / took)
-
-
-def _dot(picture: StoryLayout, along: float, across: float) -> tuple[float, float]:
-    """Return the centre of a cell, in dots."""
-    x, y = (across, along) if picture.turned else (along, across)
-    return x * DOTS_X + 1.0, (y - picture.top) * DOTS_Y + 1.5
-
-
-def _median_slope(story: Story, picture: StoryLayout) -> int:
-    """Return the median length of the message lines in a trace. Lost messages are drawn with this
-    length.
-    """
-    lengths: list[int] = []
-    for arrow in story.arrows:
-        sent, arrival = story.step(arrow.sent), story.step(arrow.received)
-        if sent is not None and arrival is not None:
-            span = picture.axis.column(moment(arrival)) - picture.axis.column(moment(sent))
-            lengths.append(span)
-    lengths.sort()
-    least, most = (1, 3) if picture.turned else (3, 24)
-    return max(least, min(most, lengths[len(lengths) // 2])) if lengths else most // 2
-
-
-def _part(
-    start: tuple[float, float], end: tuple[float, float], *, turned: bool
-) -> tuple[float, float]:
-    """Return the point at which the line of a lost message ends. The line stops just short of the
-    receiving node.
-    """
-    (x0, y0), (x1, y1) = start, end
-    short = 2 * DOTS_X / max(1.0, abs(x1 - x0)) if turned else DOTS_Y / max(1.0, abs(y1 - y0))
-    far = max(0.5, 1.0 - short)
-    return x0 + (x1 - x0) * far, y0 + (y1 - y0) * far
-
-
 # --- steps ---------------------------------------------------------------------------------------
-
-
-def mark_of(scene: Scene, step: StoryStep) -> tuple[str, str, int]:
-    """Return a step's symbol, its colour role, and its priority among the steps in the same cell."""
-    glyphs = SETS[scene.glyphs]
-    match step.fact.payload:
-        case OperationStarted():
-            return glyphs.alive, "title", 5
-        case OperationFinished(outcome=outcome):
-            good = outcome in ("ok", "absent")
-            return (glyphs.yes, "good", 9) if good else (glyphs.no, "bad", 9)
-        case MessageSent():
-            return glyphs.alive, "title", 1
-        case MessageReceived():
-            return glyphs.here, "title", 2
-        case HintStored():
-            return glyphs.joining, "warn", 6
-        case ProbeMissed():
-            return glyphs.silent, "warn", 7
-        case MemberChanged(claim=claim):
-            if claim.state is MemberState.SUSPECT:
-                return glyphs.suspect, "suspect", 8
-            if claim.state is MemberState.ALIVE:
-                return glyphs.alive, "alive", 4
-            return glyphs.dead, "dead", 8
-        case SuspicionRaised() | SuspicionConfirmed():
-            return glyphs.suspect, "suspect", 3
-        case _:
-            return glyphs.left, "muted", 3
-
-
-def _marks(
-    frame: Frame,
-    scene: Scene,
-    story: Story,
-    picture: StoryLayout,
-    highlighted: frozenset[FactId] | None,
-) -> None:
-    """Draw a symbol for each step, with a label where one fits. If steps share a cell, only the
-    most important step is drawn.
-    """
-    chosen = scene.look.step
-    cells: dict[tuple[int, int], list[StoryStep]] = {}
-    for step in picture.steps:
-        across = picture.rows.get(step.fact.node)
-        if across is not None:
-            x, y = picture.cell(picture.axis.column(moment(step)), across)
-            cells.setdefault((y, x), []).append(step)
-    for (y, x), steps in cells.items():
-        best = max(steps, key=lambda step: mark_of(scene, step)[2])
-        glyph, role, _ = mark_of(scene, best)
-        bright = highlighted is None or any(step.id in highlighted for step in steps)
-        here = any(step.id == chosen for step in steps)
-        frame.text(x, y, glyph, "selection" if here else role if bright else "faint",
-                   bg="selected.bg" if here else "", bold=bright)  # fmt: skip
-    for (y, x), steps in sorted(cells.items()):
-        end = min([*_lane_edges(picture, x), *(other for row, other in cells if row == y and other > x),
-                   frame.width - 1])  # fmt: skip
-        ranked = sorted(steps, key=lambda step: -mark_of(scene, step)[2])
-        labelled = next((step.fact for step in ranked if step_label(step.fact)), None)
-        bright = highlighted is None or any(step.id in highlighted for step in steps)
-        if labelled is not None and (label := _fitting(labelled, story.about, end - x - 3)):
-            frame.text(x + 1, y, f" {label} ", "" if bright else "faint")
-
-
-def _fitting(fact: Fact, about: NodeId, room: int) -> str:
-    """Return the longest form of a step's label that fits in `room` columns."""
-    full_label = step_label(fact)
-    kind = fact.payload.kind if isinstance(fact.payload, MessageReceived) else ""
-    for label in (full_label, step_label(fact, about), _SHORTER.get(kind, full_label)):
-        if len(label) <= room:
-            return label
-    return fit(full_label, room) if room >= WORD_LEAST else ""
-
-
-def _lane_edges(picture: StoryLayout, x: int) -> list[int]:
-    """Return the columns to the right of `x` that a label must not cover."""
-    if isinstance(picture.axis, CutTimeAxis):
-        return [cut.left for cut in picture.axis.cuts if cut.left > x]
-    return [column for column in picture.rows.values() if column > x]
 
 
 # --- the screen -----------------------------------------------------------------------------------

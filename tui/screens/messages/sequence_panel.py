@@ -11,11 +11,13 @@ from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lan
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.panels.followed import playing_rows
 from tui.status.stories.sequence import SequenceDiagram, operation_labels, sequence_of
-from tui.status.stories.story import Story, operation_kind, operation_result, title
+from tui.status.stories.story import Story, operation_kind, operation_result
+from tui.status.stories.story_text import title
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
+from tui.view.memo import Memo
 from tui.view.message_rates import MessageFamily, rates
-from tui.view.model import ClusterView, Memo
+from tui.view.model import ClusterView
 
 _FOOTER_MIN_HEIGHT: Final = 12
 """Panel height in rows from which the rates have their own row, and are not in the border."""

@@ -20,10 +20,11 @@ from tui.screens.messages.sequence_panel import idle_nodes
 from tui.screens.panels.cluster_picture import paint_ring_panel
 from tui.screens.panels.wrapping import wrap
 from tui.status.stories.sequence import SequenceDiagram, sequence_of
-from tui.status.stories.story import Story, summary_sentences, title
+from tui.status.stories.story import Story
 from tui.status.stories.story_list import YOURS, StoryEntry, entry_id, story_entries
 from tui.status.stories.story_playback import in_split
 from tui.status.stories.story_selection import STORY_TARGET, selected_row
+from tui.status.stories.story_text import summary_sentences, title
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import counted
 

@@ -18,7 +18,7 @@ from tui.status.state.observed import (
     range_level,
     ring_name,
 )
-from tui.status.text.statements import capitalized
+from tui.view.format import capitalized
 from tui.view.ring_ranges import (
     owners_of,
     range_counts,

@@ -27,8 +27,7 @@ from tui.status.state.agreement import agreement
 from tui.status.state.observed import skipped_text
 from tui.status.state.system import engine_info, reports
 from tui.status.text.external_systems import remedies
-from tui.status.text.statements import capitalized
-from tui.view.format import counted, cut_name, short_names
+from tui.view.format import capitalized, counted, cut_name, short_names
 from tui.view.text_width import text_width
 
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")

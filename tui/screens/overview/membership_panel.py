@@ -15,7 +15,7 @@ from tui.draw.frame import Frame, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.forecast import data_claims
+from tui.screens.panels.claims import data_claims
 from tui.screens.panels.members_table import (
     Members,
     followed_master,

@@ -33,8 +33,8 @@ from tui.screens.panels.ring_state import (
     stand_ins,
 )
 from tui.status.details.key_detail import key_in_facts
-from tui.status.health.masters import architecture_of, leaders, mastership
 from tui.status.state.agreement import is_live
+from tui.status.state.masters import architecture_of, leaders, mastership
 from tui.status.state.placement import (
     Health,
     Location,
@@ -46,7 +46,7 @@ from tui.status.state.placement import (
 )
 from tui.status.state.system import engine_info
 from tui.view.format import counted, share_of_keys, short_number, slot_percent
-from tui.view.model import Memo
+from tui.view.memo import Memo
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
 _WEIGHTS: Final[dict[Health, Weight]] = {

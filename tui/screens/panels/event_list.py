@@ -13,7 +13,7 @@ from tui.scene import Scene, clock
 from tui.screens.chrome.painter import fit
 from tui.screens.panels.parts import filtered_lines, jump_to
 from tui.status.text.event_rows import EventRow, merge_lines
-from tui.view.model import Memo
+from tui.view.memo import Memo
 from tui.view.text_width import text_width
 
 OFFSET_MAX_US: Final = 600_000_000

@@ -14,9 +14,9 @@ from tui.screens.chrome.painter import fit
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import followed_master
 from tui.screens.panels.parts import paint_master_mark, state_glyph
-from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import Agreement, agreement, differs
 from tui.status.state.coverage import has_left
+from tui.status.state.masters import architecture_of
 from tui.status.state.member_views import matching_views, seen_alive_by
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import cut_name, listed, short_names

@@ -25,7 +25,7 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.parts import paint_master_mark, state_glyph
 from tui.status.details.detail_labels import display_label
-from tui.status.health.masters import architecture_of, master_label_of
+from tui.status.details.node_detail import master_label_of
 from tui.status.state.agreement import Agreement, agreement, is_live, watched
 from tui.status.state.coverage import (
     NodeState,
@@ -34,6 +34,7 @@ from tui.status.state.coverage import (
     replicas_per_member,
     state_of,
 )
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports
 from tui.view.format import age, short_names, short_number
 from tui.view.model import NodeView

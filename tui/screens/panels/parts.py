@@ -16,9 +16,9 @@ from tui.draw.frame import Frame, Jump, ink_at, ink_index
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, clock, hue
 from tui.screens.chrome.painter import fit
-from tui.status.health.masters import mastership
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import state_of
+from tui.status.state.masters import mastership
 from tui.view.format import cut_name, short_names, source_label
 from tui.view.model import LAB, OBSERVER, EventLine, NodeView
 from tui.view.text_width import text_width

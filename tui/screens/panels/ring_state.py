@@ -11,13 +11,13 @@ from cluster.snapshot import RingTable
 from tui.draw.node_box import Condition
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_key
-from tui.status.health.masters import architecture_of
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import NodeState, StateName, common_ring, node_states
+from tui.status.state.masters import architecture_of
 from tui.status.state.placement import Location, fallbacks, locate_key, locate_partition
 from tui.status.state.system import engine_info
 from tui.view.format import short_names
-from tui.view.model import Memo
+from tui.view.memo import Memo
 
 _CONDITIONS: Final[dict[StateName, Condition]] = {
     "alive": "up",

@@ -25,13 +25,14 @@ from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered, start_target
 from tui.names import Action
 from tui.scene import Scene
-from tui.status.health.masters import architecture_of
+from tui.status.health.incidents import found_silent
 from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
 from tui.status.text.external_systems import with_advice
-from tui.status.text.incident_text import found_silent
 from tui.view.format import counted, duration, joined
-from tui.view.model import Memo, NodeView
+from tui.view.memo import Memo
+from tui.view.model import NodeView
 
 RECENT_US: Final = 20_000_000
 """Time for which the Overview keeps showing an incident after its end."""

@@ -46,11 +46,11 @@ from tui.screens.panels.stages import (
     with_same_cause,
 )
 from tui.status.details.metrics import gossip_limit_us
-from tui.status.health.masters import architecture_of
+from tui.status.details.stage_durations import StageDurations, comparable_incidents, stage_durations
 from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.state.masters import architecture_of
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import engine_info, has_suspect_state, reports
-from tui.status.text.incident_text import StageDurations, comparable_incidents, stage_durations
 from tui.view.format import counted, duration, joined
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series

@@ -55,13 +55,12 @@ from tui.screens.panels.stages import (
     wait_text,
     with_same_cause,
 )
-from tui.status.health.alarms import required_action_texts
+from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import agreement
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import has_suspect_state
-from tui.status.text.incident_text import outage_and_recovery
-from tui.status.text.statements import capitalized
-from tui.view.format import duration
+from tui.status.text.incident_summary import outage_and_recovery
+from tui.view.format import capitalized, duration
 from tui.view.text_width import center, text_width
 
 COUNTDOWN_COLUMNS: Final = 8

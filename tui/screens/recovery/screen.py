@@ -19,7 +19,8 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import fit, paint_chrome
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.recovery import paint_measured, shown_recovery
-from tui.screens.panels.forecast import NO_WRITE_LOST, MeasuredClaim, claims, forecasts
+from tui.screens.panels.claims import NO_WRITE_LOST, MeasuredClaim, claims
+from tui.screens.panels.forecast import forecasts
 from tui.screens.panels.stages import (
     current_stage,
     fault_label,
@@ -31,8 +32,9 @@ from tui.screens.panels.stages import (
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.chart import incident_cause, paint_chart, stage_note, whole_parts
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
+from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
-from tui.status.text.incident_text import comparable_incidents, summary, what_happened
+from tui.status.text.incident_summary import summary, what_happened
 from tui.view.format import counted, duration
 
 FULL_WIDTH: Final = 100

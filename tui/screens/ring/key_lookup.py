@@ -13,7 +13,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import RingState, node_labels, ring_state, shorten, stand_ins
 from tui.screens.panels.wrapping import wrap
-from tui.status.health.masters import architecture_of
+from tui.status.state.masters import architecture_of
 from tui.status.state.placement import Location, fallbacks, hash_tag, quorums, slot_range
 from tui.status.state.system import traits_of
 from tui.status.text.external_systems import unavailable_reason

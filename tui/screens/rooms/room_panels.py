@@ -15,17 +15,17 @@ from tui.scene import Scene, clock
 from tui.screens.chrome.painter import fit
 from tui.screens.panels.parts import TONE_ROLE, matches_filter
 from tui.screens.panels.wrapping import wrap
+from tui.status.details.room_lanes import home_of, moving_now
 from tui.status.health.rooms import (
     check_rooms,
-    home_of,
     is_instance_running,
     is_recovering,
-    moving_now,
     room_host_liveness,
 )
 from tui.status.state.agreement import agreement
 from tui.view.format import counted, duration, joined, latency, listed, size
-from tui.view.model import Memo, RoomPlace, RoomsRecovery, RoomView
+from tui.view.memo import Memo
+from tui.view.rooms import RoomPlace, RoomsRecovery, RoomView
 
 HANDOFFS_US: Final = 60_000_000
 """Microseconds for which a completed handoff counts towards the statistics."""

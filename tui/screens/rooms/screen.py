@@ -23,7 +23,8 @@ from tui.screens.observed.processes import paint_processes_screen
 from tui.screens.panels.cluster_picture import paint_ring_panel
 from tui.screens.panels.parts import hidden, matches_filter, visible_names
 from tui.screens.rooms.room_panels import paint_moves_panel, paint_room_list, paint_room_panel
-from tui.status.health.rooms import LINGER_US, RoomCell, RoomMark, check_rooms, lanes, moving_now
+from tui.status.details.room_lanes import LINGER_US, RoomCell, RoomMark, lanes, moving_now
+from tui.status.health.rooms import check_rooms
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import has_left, state_of
 from tui.status.state.system import reports

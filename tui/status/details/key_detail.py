@@ -27,7 +27,7 @@ from cluster.store.ring import key_hash, partition_of
 from cluster.store.versions import Context, CopyShown, SiblingShown, join_contexts, replica_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, Tone, counted, joined, latency, listed
-from tui.view.model import CopyRelation, Inspection, KeyCopy
+from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy
 from tui.view.trace import Trace
 
 

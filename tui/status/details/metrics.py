@@ -21,7 +21,8 @@ from msgspec import Struct
 from cluster.config import MembershipConfig
 from cluster.snapshot import DurationBuckets, percentile_of
 from tui.view.format import counted, duration
-from tui.view.model import ClusterSample, ClusterView, Memo, Sample
+from tui.view.memo import Memo
+from tui.view.model import ClusterSample, ClusterView, Sample
 from tui.view.series import Series, fill_gaps, in_slots, longest_gap, per_second
 from tui.view.trace import FAMILIES, family_totals
 

@@ -20,7 +20,8 @@ from tui.status.state.member_views import seen_alive_by
 from tui.status.stories.story import LATE_US
 from tui.status.text.event_log import disk_cause
 from tui.view.format import StatusLine, Tone, counted, duration, listed
-from tui.view.model import ClusterView, Memo, NodeView, Sample
+from tui.view.memo import Memo
+from tui.view.model import ClusterView, NodeView, Sample
 from tui.view.series import mean, operations, per_second, slowest_us
 
 NOW_US: Final = 2_000_000
@@ -306,3 +307,14 @@ def link_traffic(view: ClusterView, source: NodeId, now: int) -> dict[NodeId, Li
 def _median(times: list[int]) -> int:
     times.sort()
     return max(0, times[len(times) // 2]) if times else -1
+
+
+def master_label_of(node: NodeView) -> str:
+    """Return a short label for a node's master and term, such as "leads term 3", "n1 term 3",
+    "n1" or "none".
+    """
+    rule = node.rule
+    term = f" term {rule.term}" if rule.term else ""
+    if rule.leads:
+        return f"leads{term}"
+    return f"{rule.master}{term}" if rule.master else "none"

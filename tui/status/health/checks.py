@@ -14,10 +14,11 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.findings import AlarmCode, Finding
 from cluster.membership.members import MemberState, NodeId, natural_order
 from cluster.snapshot import RingTable
-from tui.status.health.masters import architecture_of, leaders
+from tui.status.health.incidents import audit_was_early
 from tui.status.health.network_checks import check_network
 from tui.status.health.room_checks import check_room_code
 from tui.status.health.secrets import find_secret_mismatch
+from tui.status.health.statements import present, restate
 from tui.status.health.voter_checks import check_voters, explain_missing_master
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import (
@@ -30,11 +31,10 @@ from tui.status.state.coverage import (
     state_of,
 )
 from tui.status.state.legacy_findings import upgrade
+from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.observed import availability, percent, ring_title
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
-from tui.status.text.incident_text import audit_was_early
-from tui.status.text.statements import present, restate
 from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
 

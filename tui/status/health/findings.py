@@ -16,7 +16,7 @@ from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import MemberState, NodeId
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import MEMBER_STATES, nodes_with_different_table, run_checks
-from tui.status.health.masters import architecture_of
+from tui.status.health.incidents import accusations, audit_was_early
 from tui.status.health.refusals import add_refusals, low_success_rate
 from tui.status.health.rooms import with_rooms
 from tui.status.health.situation import (
@@ -26,16 +26,17 @@ from tui.status.health.situation import (
     describe_startup,
     lacking_replicas,
 )
+from tui.status.health.statements import REPLICA_CODES, identity, present, statement
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import gone, partitions_by_replica_count
+from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
 from tui.status.state.system import engine_info
 from tui.status.text.event_log import clock_text
 from tui.status.text.external_systems import JOIN_DATA, diverged_data
-from tui.status.text.incident_text import accusations, audit_was_early
-from tui.status.text.statements import REPLICA_CODES, capitalized, identity, present, statement
-from tui.view.format import Tone, counted, duration, joined
-from tui.view.model import ClusterView, Memo
+from tui.view.format import Tone, capitalized, counted, duration, joined
+from tui.view.memo import Memo
+from tui.view.model import ClusterView
 
 LOST_US: Final = 10_000_000
 """Microseconds for which the verdict mentions facts that the dashboard missed."""

@@ -8,79 +8,25 @@ the workload's results.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
-from cluster.analysis.masters import DiscardedWrites, MasterSpan, open_span
+from cluster.analysis.masters import DiscardedWrites
 from cluster.config import ArchitectureName
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
-from tui.status.state.agreement import Agreement, agreement, is_live, sides
+from tui.status.health.incidents import cannot_reach
+from tui.status.health.statements import present, statement
+from tui.status.state.agreement import Agreement, is_live, sides
 from tui.status.state.coverage import common_ring, serves
-from tui.status.text.incident_text import cannot_reach
-from tui.status.text.statements import present, statement, with_verb
-from tui.view.format import Tone, counted, duration, joined, listed
-from tui.view.model import ClusterView, NodeView
-
-Mastership = Literal["acting", "silent", ""]
-"""A node's status as master. `acting` means that the node is live and acts as master, which several
-nodes can do at once. `silent` means that it is paused or unresponsive, and will act as master when
-it resumes.
-"""
-
-
-def architecture_of(view: ClusterView) -> ArchitectureName:
-    """Return the cluster architecture that the nodes report."""
-    for node in view.nodes.values():
-        if node.architecture != "masterless":
-            return node.architecture
-    return "masterless"
-
-
-def mastership(view: ClusterView, node: NodeView, now: int) -> Mastership:
-    if not node.rule.leads or node.process == "gone" or node.departed:
-        return ""
-    if is_live(node, now):
-        return "acting"
-    state = agreement(view, now).state(node.name)
-    stopped = node.process == "paused" or state in (MemberState.ALIVE, MemberState.SUSPECT)
-    return "silent" if stopped else ""
-
-
-def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:
-    """Return the live nodes that act as master."""
-    return tuple(n.name for n in view.nodes.values() if n.rule.leads and is_live(n, now))
-
-
-def master_label_of(node: NodeView) -> str:
-    """Return a short label for a node's master and term, such as "leads term 3", "n1 term 3",
-    "n1" or "none".
-    """
-    rule = node.rule
-    term = f" term {rule.term}" if rule.term else ""
-    if rule.leads:
-        return f"leads{term}"
-    return f"{rule.master}{term}" if rule.master else "none"
-
-
-def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
-    """Return the other live nodes that recognize `master` as their master."""
-    return [
-        n.name for n in view.nodes.values()
-        if n.name != master and n.rule.master == master and is_live(n, now)
-    ]  # fmt: skip
-
-
-def leading_since(view: ClusterView, name: NodeId) -> int:
-    """Return the time at which a node's current term as master began, or 0 if it is unknown."""
-    span = open_span(view.court.reigns, name)
-    return span.began if span is not None else 0
-
-
-def last_mastership(view: ClusterView) -> MasterSpan | None:
-    """Return the most recently ended period in which a node was master, or None if there is none."""
-    ended_spans = [span for span in view.court.reigns if span.ended]
-    return max(ended_spans, key=lambda span: span.ended, default=None)
-
+from tui.status.state.masters import (
+    architecture_of,
+    followers,
+    last_mastership,
+    leaders,
+    leading_since,
+)
+from tui.view.format import Tone, counted, duration, joined, listed, with_verb
+from tui.view.model import ClusterView
 
 FOUNDING_US: Final = 1_000_000
 """Minimum duration of a term as master, in microseconds. Shorter terms belong to founding nodes

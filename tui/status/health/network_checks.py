@@ -12,8 +12,7 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import PathProblem
 from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
 from tui.status.state.agreement import Agreement
-from tui.status.text.statements import with_verb
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView, NodeView
 
 _TCP_ERRORS: Final = {"timeout": "time out", "refused": "are refused", "closed": "are closed"}

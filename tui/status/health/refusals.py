@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from tui.status.health.checks import disks_refuse, too_few_disks
-from tui.status.health.masters import architecture_of
+from tui.status.health.statements import restate, statement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes
 from tui.status.state.legacy_findings import has_full_disk
+from tui.status.state.masters import architecture_of
 from tui.status.text.event_log import disk_cause
-from tui.status.text.statements import restate, statement
 from tui.view.format import Tone, joined
 from tui.view.model import ClusterView
 

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from cluster.membership.members import MemberState, NodeId
 from tui.status.health.alarms import alarms
-from tui.status.health.masters import architecture_of
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
 from tui.status.health.verdict import verdict
 from tui.status.health.voter_checks import awaited_founders
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, traits_of
-from tui.status.text.statements import with_verb
-from tui.view.format import counted, duration, joined
+from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
 

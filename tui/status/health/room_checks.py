@@ -13,9 +13,9 @@ from cluster.membership.members import NodeId
 from cluster.rooms.jobs import printable
 from cluster.snapshot import RoomCode
 from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.health.statements import present
 from tui.status.state.agreement import Agreement
-from tui.status.text.statements import agreeing, present, with_verb
-from tui.view.format import counted, joined
+from tui.view.format import agreeing, counted, joined, with_verb
 from tui.view.model import ClusterView
 
 FIXED_BY_RESTARTS: Final = ("rooms-file-missing", "rooms-file-differs", "room-quarantined")

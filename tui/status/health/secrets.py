@@ -14,8 +14,8 @@ from msgspec import Struct
 
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
+from tui.status.health.statements import statement
 from tui.status.state.agreement import Agreement
-from tui.status.text.statements import statement
 from tui.view.format import StatusLine, joined
 from tui.view.model import ClusterView
 

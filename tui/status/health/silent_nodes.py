@@ -10,11 +10,11 @@ from typing import Final
 
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import NodeId
+from tui.status.health.incidents import not_noticed_text, refuses_connections
+from tui.status.health.statements import statement
 from tui.status.state.agreement import Agreement
 from tui.status.state.system import engine_info
-from tui.status.text.incident_text import not_noticed_text, refuses_connections
-from tui.status.text.statements import agreeing, statement, with_verb
-from tui.view.format import Tone, counted, duration, joined
+from tui.view.format import Tone, agreeing, counted, duration, joined, with_verb
 from tui.view.model import ClusterView
 
 NOTICING_US: Final = 30_000_000

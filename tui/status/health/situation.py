@@ -16,45 +16,40 @@ from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import RingTable
 from tui.status.health.checks import nodes_with_different_table, nodes_with_failing_api, rings
+from tui.status.health.incidents import (
+    cannot_reach,
+    filling_clause,
+    found_silent,
+    incident_clauses,
+    is_gone_again,
+    rates_clause,
+    refuses_connections,
+    split_clauses,
+)
 from tui.status.health.masters import (
-    architecture_of,
     master_agreement_statement,
     master_clauses,
     replica_layout_statement,
 )
 from tui.status.health.secrets import lone_node_secret_mismatch
 from tui.status.health.silent_nodes import lone_node_clause, silent_clause
+from tui.status.health.statements import hints_waiting, present, restate, statement
 from tui.status.state.agreement import Agreement, is_live, sides, watched
 from tui.status.state.coverage import Shortfall, common_ring, serves, shortfall, without_replica
+from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, nodes_not_replicating
 from tui.status.text.event_log import belief_text, fault_text
 from tui.status.text.external_systems import recent_starts_text
-from tui.status.text.incident_text import (
-    cannot_reach,
-    filling_clause,
-    found_silent,
-    incident_clauses,
-    incident_state_label,
-    is_gone_again,
-    rates_clause,
-    refuses_connections,
-    split_clauses,
-)
-from tui.status.text.statements import (
-    capitalized,
-    hints_waiting,
-    present,
-    restate,
-    statement,
-    with_verb,
-)
+from tui.status.text.incident_summary import incident_state_label
 from tui.view.format import (
     Tone,
+    capitalized,
     counted,
     duration,
     joined,
     listed,
     share_of_keys,
+    with_verb,
 )
 from tui.view.model import LAB, ClusterView, NodeView
 

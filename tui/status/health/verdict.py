@@ -17,12 +17,13 @@ from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from tui.status.health.checks import MEMBER_STATES, member_state_text
 from tui.status.health.findings import Assessment, assess
+from tui.status.health.statements import REPLICA_CODES, long_text, short_text, statement
 from tui.status.state.agreement import agreement
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
 from tui.status.text.finding_text import describe_within
-from tui.status.text.statements import REPLICA_CODES, long_text, short_text, statement
 from tui.view.format import NAME, Span, StatusLine, duration, joined
-from tui.view.model import ClusterView, Memo
+from tui.view.memo import Memo
+from tui.view.model import ClusterView
 from tui.view.text_width import text_width
 
 TEXT_MAX: Final = 118

@@ -13,9 +13,9 @@ from cluster.findings import AlarmCode, Finding
 from cluster.membership.members import NodeId
 from cluster.snapshot import VotingState
 from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.health.statements import present
 from tui.status.state.agreement import Agreement
-from tui.status.text.statements import agreeing, present, with_verb
-from tui.view.format import joined
+from tui.view.format import agreeing, joined, with_verb
 from tui.view.model import ClusterView
 
 STARTUP_US: Final = 5 * SECOND

@@ -20,7 +20,8 @@ from cluster.analysis.incidents import IncidentLog
 from cluster.analysis.member_views import RECENT_US, ActiveFault
 from cluster.faults import FAULTS
 from cluster.membership.members import MemberState, NodeId
-from tui.view.model import Belief, ClusterView, Memo, NodeView
+from tui.view.memo import Memo
+from tui.view.model import Belief, ClusterView, NodeView
 
 EMPTY_INCIDENT_LOG: Final = IncidentLog()
 

@@ -19,7 +19,8 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
 from tui.status.state.agreement import Agreement, SubjectOpinions, agreement, is_live
-from tui.view.model import ClusterView, Memo, NodeView
+from tui.view.memo import Memo
+from tui.view.model import ClusterView, NodeView
 
 # --- available replicas ---------------------------------------------------------------------------
 #

@@ -7,7 +7,8 @@ from typing import Final
 
 from cluster.membership.members import MemberState, NodeId
 from tui.status.state.agreement import Agreement, MemberOpinion
-from tui.view.model import ClusterView, Memo
+from tui.view.memo import Memo
+from tui.view.model import ClusterView
 
 _MATCHING: Final = Memo[dict[NodeId, int]](8)
 

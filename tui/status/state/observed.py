@@ -26,7 +26,8 @@ from tui.status.state.coverage import serves
 from tui.status.state.system import traits_of
 from tui.view.format import counted, joined
 from tui.view.key_hashes import KEY_HASHES, document_id_problem
-from tui.view.model import ClusterView, Memo, NodeView
+from tui.view.memo import Memo
+from tui.view.model import ClusterView, NodeView
 from tui.view.ring_ranges import owners_of, range_at, range_lengths, ring_size
 
 

@@ -13,7 +13,8 @@ from cluster.store.ring import Ring, key_hash, partition_of
 from tui.status.state.agreement import Agreement
 from tui.status.state.coverage import serves, serving_members_by_side, side_with_most
 from tui.status.state.system import engine_info, traits_of
-from tui.view.model import ClusterView, Memo
+from tui.view.memo import Memo
+from tui.view.model import ClusterView
 
 
 class Health(IntEnum):

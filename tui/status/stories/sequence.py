@@ -31,8 +31,9 @@ from cluster.membership.members import Claim, MemberState, NodeId
 from tui.status.stories.message_terms import message_terms
 from tui.status.stories.story import LEARNERS_MAX, Arrow, Story
 from tui.view.format import counted, joined, latency
+from tui.view.memo import Memo
 from tui.view.message_rates import family_of
-from tui.view.model import ClusterView, Memo
+from tui.view.model import ClusterView
 
 CLIENT: Final = NodeId("")
 """The lane of the client. No node has this name."""

@@ -33,7 +33,8 @@ from tui.status.stories.story import (
     story_roots,
 )
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.model import ClusterView, Memo
+from tui.view.memo import Memo
+from tui.view.model import ClusterView
 
 ROW_US: Final = 600_000
 """Microseconds for which each row is highlighted during playback."""

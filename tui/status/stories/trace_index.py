@@ -27,7 +27,8 @@ from cluster.facts import (
     SuspicionRaised,
 )
 from cluster.membership.members import MemberState, NodeId
-from tui.view.model import Memo, MessageId
+from tui.view.memo import Memo
+from tui.view.model import MessageId
 from tui.view.trace import CHUNKS_MAX, Trace
 
 

@@ -16,7 +16,8 @@ from cluster.snapshot import RingTable
 from cluster.streams.pipeline import Way
 from tui.status.state.legacy_findings import fault_amounts
 from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
-from tui.view.model import Burst, BurstKind, RoomsRecovery, Upkeep
+from tui.view.model import Upkeep
+from tui.view.rooms import Burst, BurstKind, RoomsRecovery
 
 WAYS: Final[dict[Way, str]] = {
     "unbounded": "unbounded queues",

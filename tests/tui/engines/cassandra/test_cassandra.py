@@ -20,8 +20,8 @@ from tests.tui.engines.scenario import Observation
 from tui.engines.cassandra.adapter import HINT_DELAY_US
 from tui.engines.cassandra.replies import ALLOWED
 from tui.sources.polled import read_cluster
+from tui.status.health.incidents import found_silent
 from tui.status.health.restarts import unlisted_hints_blocker
-from tui.status.text.incident_text import found_silent
 
 
 @pytest.fixture

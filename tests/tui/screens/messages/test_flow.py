@@ -30,7 +30,8 @@ from tui.draw.frame import Frame, ink_at
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages import screen as flow
-from tui.screens.messages.screen import describe_cause, lay_out_story, untraced
+from tui.screens.messages.screen import describe_cause
+from tui.screens.messages.true_scale import lay_out_story, untraced
 from tui.status.stories.story import STEPS_MAX, Story, StoryStep
 from tui.status.stories.story_selection import StorySelection, displayed_story, select_adjacent_step
 from tui.status.stories.trace_index import TraceIndex

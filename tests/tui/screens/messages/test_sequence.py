@@ -34,9 +34,9 @@ from tui.screens.panels.followed import followed_key, shown_arrows
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import live_observers, sides
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_of
-from tui.status.stories.story import summarize_story
 from tui.status.stories.story_playback import NO_STORIES, ROW_US, KeptStories, refresh_stories
 from tui.status.stories.story_selection import ROW_TARGET, StorySelection, displayed_story
+from tui.status.stories.story_text import summarize_story
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
 from tui.view.trace import Trace

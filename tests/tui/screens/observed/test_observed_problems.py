@@ -17,12 +17,13 @@ from tui.screens.panels.event_list import whole_clauses
 from tui.screens.panels.forecast import forecasts
 from tui.screens.panels.stages import rows_of
 from tui.screens.registry import PAINTERS, paint_screen
-from tui.status.health.alarms import alarms, required_action_texts
+from tui.status.details.next_steps import required_action_texts
+from tui.status.health.alarms import alarms
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import findings
+from tui.status.health.incidents import found_silent
 from tui.status.health.verdict import FIGURE, brief_verdict, verdict
 from tui.status.state.observed import availability, format_range, shown_ring
-from tui.status.text.incident_text import found_silent
 from tui.view.format import short_names
 
 

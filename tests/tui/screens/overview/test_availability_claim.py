@@ -11,7 +11,7 @@ from tests.tui.narrator import QUIET
 from tests.tui.story import view_at
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.forecast import claims
+from tui.screens.panels.claims import claims
 from tui.view.model import LAB, ClusterView
 
 COUNTED = WorkloadCounted(100, 0, 2, 0, 10, 250_000, 10, 10, answered=0.98)

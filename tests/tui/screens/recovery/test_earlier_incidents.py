@@ -12,7 +12,7 @@ from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, RECOVERED, SECOND, scene_at
 from tui.scene import Scene
 from tui.screens.recovery.screen import paint
-from tui.status.text.incident_text import RUNS_MAX, comparable_incidents, stage_durations
+from tui.status.details.stage_durations import RUNS_MAX, comparable_incidents, stage_durations
 
 SIZES = [(120, 36), (80, 24)]
 

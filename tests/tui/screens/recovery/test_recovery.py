@@ -34,13 +34,14 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.panels.forecast import claims, forecasts
+from tui.screens.panels.claims import claims
+from tui.screens.panels.forecast import forecasts
 from tui.screens.panels.stages import shown_incident
 from tui.screens.recovery.chart import axis_of, bounds, whole_parts
 from tui.screens.recovery.screen import paint
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import agreement
-from tui.status.text.incident_text import summary
+from tui.status.text.incident_summary import summary
 from tui.view.format import duration
 from tui.view.model import ClusterView
 

@@ -36,7 +36,7 @@ from tui.keys import resolve_action
 from tui.scene import Scene
 from tui.screens.rooms.screen import paint, room_detail
 from tui.screens.sheets.help import paint_help
-from tui.status.health.rooms import LINGER_US, lanes
+from tui.status.details.room_lanes import LINGER_US, lanes
 from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
 
@@ -138,7 +138,7 @@ def test_aggregated_mark_shows_the_worst_state_and_the_room_count() -> None:
 @pytest.mark.parametrize("most", [0, 1, 7, 40, 200, 2_000, 10_000])
 @pytest.mark.parametrize("rows", [1, 2, 4])
 def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
-    from tui.status.health.rooms import RoomCell
+    from tui.status.details.room_lanes import RoomCell
 
     cells = [RoomCell(n, f"room-{n}", "serving") for n in range(most)]
     grain = room_detail({N4: cells}, 70, rows)

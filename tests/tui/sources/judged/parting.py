@@ -8,7 +8,7 @@ from tui.engines.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.forecast import claims
+from tui.screens.panels.claims import claims
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import ClusterView
 

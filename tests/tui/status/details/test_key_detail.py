@@ -29,7 +29,8 @@ from tui.status.details.key_detail import (
     value_text,
 )
 from tui.status.state.coverage import common_ring
-from tui.view.model import ClusterView, Inspection, KeyCopy, KeyReading
+from tui.view.key_inspection import Inspection, KeyCopy, KeyReading
+from tui.view.model import ClusterView
 
 KEY = "room:7/a1"
 SIZES = [(120, 36), (80, 24)]

@@ -31,7 +31,8 @@ from tui.status.details.key_detail import (
     history,
     key_in_facts,
 )
-from tui.view.model import ClusterView, Inspection, KeyCopy
+from tui.view.key_inspection import Inspection, KeyCopy
+from tui.view.model import ClusterView
 from tui.view.trace import Trace, extend_trace
 
 KEY = "room:7/a1"

@@ -16,9 +16,9 @@ from tui.cli.text.status import StatusWatch, status_text
 from tui.cli.text.status_report import status
 from tui.status.health.alarms import alarms
 from tui.status.health.findings import assess, findings
+from tui.status.health.statements import long_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 from tui.status.text.finding_text import describe, describe_within, headline
-from tui.status.text.statements import long_text
 from tui.view.format import Tone
 
 EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {

@@ -39,8 +39,8 @@ from tui.screens.members import screen as matrix
 from tui.screens.overview import screen as home
 from tui.screens.ring import screen as ring
 from tui.status.health.findings import findings
-from tui.status.health.masters import architecture_of, followers, leaders, mastership
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
+from tui.status.state.masters import architecture_of, followers, leaders, mastership
 
 Tell = Callable[[], tuple[Fact, ...]]
 Paint = Callable[[Scene, int, int], Frame]

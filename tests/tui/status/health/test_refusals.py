@@ -28,7 +28,8 @@ from tests.tui.story import MS, SECOND
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.screen import paint
-from tui.screens.panels.forecast import WRITABLE, claims, forecasts
+from tui.screens.panels.claims import claims
+from tui.screens.panels.forecast import WRITABLE, forecasts
 from tui.status.details.node_detail import node_sentence
 from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict

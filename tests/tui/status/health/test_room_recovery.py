@@ -11,7 +11,8 @@ from tests.tui.story import fall
 from tui.fold.fold import fold
 from tui.fold.rooms import Recoveries
 from tui.status.health.rooms import check_rooms, room_clauses
-from tui.view.model import ClusterView, RoomsRecovery
+from tui.view.model import ClusterView
+from tui.view.rooms import RoomsRecovery
 
 
 def test_room_that_restarts_under_a_lower_token_counts_as_recovered() -> None:

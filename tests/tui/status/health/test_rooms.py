@@ -45,11 +45,13 @@ from tests.tui.status.scenarios import (
 from tests.tui.story import removed_story
 from tui.fold.events import RoomEvent
 from tui.fold.fold import describe_fact, fold
+from tui.status.details.room_lanes import home_of
 from tui.status.health.findings import findings
-from tui.status.health.rooms import check_rooms, home_of
+from tui.status.health.rooms import check_rooms
 from tui.status.health.verdict import verdict
 from tui.status.text.event_log import burst_phrase
-from tui.view.model import LAB, Burst, BurstKind, ClusterView
+from tui.view.model import LAB, ClusterView
+from tui.view.rooms import Burst, BurstKind
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 ONE, TWO = Token(1, N1, 7), Token(2, N2, 7)

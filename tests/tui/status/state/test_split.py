@@ -13,14 +13,15 @@ from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_
 from tui.scene import Scene
 from tui.screens.members import screen as matrix
 from tui.screens.node import screen as node
-from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, claims, forecasts
+from tui.screens.panels.claims import claims
+from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, forecasts
 from tui.screens.panels.stages import shown_incident
 from tui.screens.recovery import screen as recovery
 from tui.screens.recovery.chart import cut_off_with
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
 from tui.status.text.event_log import cut_off_text
-from tui.status.text.incident_text import summary
+from tui.status.text.incident_summary import summary
 from tui.view.format import duration
 from tui.view.model import ClusterView
 

@@ -24,25 +24,21 @@ from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view
 from tui.fold.fold import fold
-from tui.status.stories.story import (
-    STEPS_MAX,
-    Story,
-    build_story,
-    default_story,
-    describe_step,
-    hidden_messages_text,
-    message_counts_text,
-    step_label,
-    story_roots,
-    summarize_story,
-    title,
-)
+from tui.status.stories.story import STEPS_MAX, Story, build_story, default_story, story_roots
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
     displayed_story,
     select_adjacent_step,
     select_adjacent_story,
     select_causal_step,
+)
+from tui.status.stories.story_text import (
+    describe_step,
+    hidden_messages_text,
+    message_counts_text,
+    step_label,
+    summarize_story,
+    title,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView

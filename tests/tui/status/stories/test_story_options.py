@@ -18,7 +18,8 @@ from tui.keys import SCREENS
 from tui.names import Action
 from tui.scene import Scene
 from tui.screens.chrome import footer
-from tui.screens.messages.screen import lay_out_story, moment, paint
+from tui.screens.messages.screen import paint
+from tui.screens.messages.true_scale import lay_out_story, moment
 from tui.status.stories.story import StoryTopic, build_story, concurrent_gossip, story_roots
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,

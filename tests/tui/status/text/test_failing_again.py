@@ -19,7 +19,7 @@ from tests.tui.story import MS as STORY_MS
 from tui.fold.fold import fold
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement, is_live
-from tui.status.text.incident_text import summary
+from tui.status.text.incident_summary import summary
 from tui.view.format import StatusLine
 from tui.view.model import LAB, OBSERVER, ClusterView
 

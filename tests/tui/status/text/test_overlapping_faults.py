@@ -15,7 +15,7 @@ from cluster.sim.simulator import START
 from tests.tui.status.diagnoses import diagnosis, figures
 from tui.fold.fold import fold
 from tui.status.health.verdict import verdict
-from tui.status.text.incident_text import summary
+from tui.status.text.incident_summary import summary
 from tui.view.format import StatusLine, duration
 from tui.view.model import ClusterView
 

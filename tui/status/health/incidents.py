@@ -10,11 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import (
-    STAGES,
     Incident,
     IncidentStage,
     StageName,
@@ -23,6 +21,7 @@ from cluster.analysis.incident_stages import (
 from cluster.faults import FAULTS
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
+from tui.status.health.statements import hints_waiting, present, statement
 from tui.status.state.agreement import Agreement, is_live
 from tui.status.state.system import (
     FIRST_POLLS_US,
@@ -32,8 +31,12 @@ from tui.status.state.system import (
     never_responded,
 )
 from tui.status.text.external_systems import role
-from tui.status.text.statements import capitalized, hints_waiting, present, statement, with_verb
-from tui.view.format import Tone, counted, duration, joined, listed
+from tui.status.text.incident_summary import (
+    hint_outcome_texts,
+    outage_and_recovery,
+    time_to_declare_us,
+)
+from tui.view.format import Tone, capitalized, counted, duration, joined, listed, with_verb
 from tui.view.model import ClusterView, NodeView
 from tui.view.series import mean, operations, recent, slowest_now_us
 
@@ -110,21 +113,6 @@ def incident_clauses(
     return "warn", _describe_suspicion(view, now, incident, judged)
 
 
-_STAGE_LABELS: Final[dict[StageName, str]] = {
-    "silent": "silent",
-    "suspected": "suspect",
-    "dead": "dead",
-    "promoted": "dead",
-    "covered": "replaced",
-    "hints": "dead",
-    "rebuilt": "removed",
-    "back": "returning",
-    "returned": "returning",
-    "trees clean": "returning",
-    "one view": "returning",
-}
-
-
 def is_gone_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
     """Return whether a node has failed again after it started to recover from this incident.
 
@@ -156,24 +144,6 @@ def _describe_repeated_failure(
 def _detection(subcode: str, text: str, short: str = "", nodes: Sequence[NodeId] = ()) -> Finding:
     """Return a status message about whether peers have detected a node's failure or return."""
     return statement("failure-detection", text, short, subcode=subcode, nodes=nodes)
-
-
-def incident_state_label(incident: Incident) -> str:
-    """Return a one-word state for an open incident, based on its latest stage."""
-    if incident.stage("back").began:
-        return "back" if incident.stage("back").ended else "returning"
-    begun = [s for s in incident.stages if s.began and s.name not in ("hints", "one view")]
-    return _STAGE_LABELS[begun[-1].name] if begun else "silent"
-
-
-def _state_since(incident: Incident) -> int:
-    """Return the time at which an open incident entered its current state."""
-    back = incident.stage("back")
-    if back.began:
-        return back.ended or back.began
-    state = incident_state_label(incident)
-    start_times = [s.began for s in incident.stages if s.began and _STAGE_LABELS[s.name] == state]
-    return incident.began if state == "silent" else min(start_times, default=incident.began)
 
 
 def refuses_connections(view: ClusterView, name: NodeId) -> bool:
@@ -644,17 +614,6 @@ def _describe_finished_incident(
     ]
 
 
-def outage_and_recovery(incidents: Sequence[Incident]) -> tuple[int, int]:
-    """Return the duration of the outage and of the recovery, in microseconds.
-
-    The outage lasts from the failure until the first node returns, and the recovery from then until
-    the last incident ends. The incidents must share one cause, and must have ended with their nodes
-    returning.
-    """
-    returned = min(incident.stage("back").began for incident in incidents)
-    return returned - incidents[0].began, max(incident.ended for incident in incidents) - returned
-
-
 def _incidents_of_same_split(view: ClusterView, incident: Incident) -> list[Incident]:
     """Return all incidents that the same network partition caused, including the given incident."""
     if incident.fault != "partition":
@@ -664,19 +623,6 @@ def _incidents_of_same_split(view: ClusterView, incident: Incident) -> list[Inci
         for i in view.incidents
         if i == incident or (i.fault, i.began, i.returned) == ("partition", incident.began, True)
     ]
-
-
-def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
-    """Describe what happened to the hints that were stored for the failed nodes of these incidents."""
-    moved = sum(i.stage("hints").count for i in incidents if i.removed)
-    stored = sum(i.stage("hints").count for i in incidents if not i.removed)
-    delivered = sum(i.stage("returned").count for i in incidents)
-    outcomes = [f"{counted(moved, 'hint')} sent to new replicas"] if moved else []
-    if (
-        delivered and not moved and delivered < stored
-    ):  # The remaining hints are on a node that is down.
-        return [f"{delivered:,} of {counted(stored, 'hint')} delivered"]
-    return [*outcomes, f"{counted(delivered, 'hint')} delivered"] if delivered else outcomes
 
 
 def rates_clause(view: ClusterView, now: int) -> Finding | None:
@@ -703,113 +649,9 @@ def rates_clause(view: ClusterView, now: int) -> Finding | None:
 
 # --- one-line summaries for the incident list -------------------------------------------------------
 
-_COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
-    "hints": ("hint stored", "hints stored"),
-    "rebuilt": ("partition re-replicated", "partitions re-replicated"),
-    "returned": ("hint delivered", "hints delivered"),
-}
-
-
-def what_happened(incident: Incident) -> str:
-    """Return the fault in a word or two, or "silent" if no fault was reported."""
-    fault = FAULTS.get(incident.fault)
-    return fault.done if fault is not None else "silent"
-
-
-def stage_count(stage: IncidentStage) -> str:
-    """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
-    if not stage.count or stage.name not in _COUNT_LABELS:
-        return ""
-    return f"{stage.count:,} {_COUNT_LABELS[stage.name][stage.count != 1]}"
-
-
-def detection_time_us(incident: Incident) -> int:
-    """Return the microseconds from a failure until all peers marked the node as dead, or 0 if they
-    never did.
-    """
-    dead = incident.stage("dead")
-    return dead.ended - incident.began if dead.ended and not dead.overtaken else 0
-
-
-def time_to_declare_us(incident: Incident) -> int:
-    """Return the microseconds until the failed node was declared dead, or 0 if not every node
-    marked it as dead.
-
-    In a network split, the first declaration counts, because the declaration reaches the cut-off
-    node's side only after the split heals.
-    """
-    known = detection_time_us(incident)
-    if known and incident.fault == "partition":
-        return incident.stage("dead").began - incident.began
-    return known
-
-
-def summary(incident: Incident, now: int) -> str:
-    if not incident.ended and incident.fault == "partition" and not incident.stage("back").began:
-        return f"unreachable for {duration(now - incident.began)}"
-    if not incident.ended:
-        return f"{incident_state_label(incident)} for {duration(now - _state_since(incident))}"
-    total = duration(incident.ended - incident.began)
-    if incident.false_alarm:
-        noticed = incident.stage("suspected").began
-        return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
-    parts: list[str] = []
-    if declared := time_to_declare_us(incident):
-        parts.append(f"declared dead after {duration(declared)}")
-    if not incident.returned and not incident.interrupted:
-        parts.append(stage_count(incident.stage("rebuilt")))
-        parts.append(f"removed from the ring after {total}")
-    elif incident.interrupted:
-        parts.append(f"rejoined and failed again after {total}")
-    else:
-        away, recovery = outage_and_recovery([incident])
-        parts.append(f"returned after {duration(away)}")
-        parts += hint_outcome_texts([incident])
-        if recovery and incident.stage("one view").ended:
-            parts.append(f"recovered after another {duration(recovery)}")
-    return ", ".join(part for part in parts if part)
-
 
 # --- stage durations in earlier incidents ---------------------------------------------------------
 #
 # An incident is compared with the last `RUNS_MAX` incidents that had the same kind of fault, on any
 # node. Only stages that completed normally count, not those that were skipped, are still open or
 # were superseded by the next stage.
-
-RUNS_MAX: Final = 8
-"""Maximum number of earlier incidents to compare with. A larger number gives steadier statistics
-that adapt more slowly.
-"""
-
-
-class StageDurations(Struct, frozen=True):
-    """Statistics of one stage's duration in earlier incidents, in microseconds."""
-
-    median_us: int
-    """Median duration. For an even count, it is the mean of the two middle values."""
-    least_us: int
-    most_us: int
-    count: int
-    """Number of incidents in which the stage completed."""
-
-
-def comparable_incidents(incidents: Sequence[Incident], incident: Incident) -> list[Incident]:
-    """Return the last `RUNS_MAX` earlier incidents with the same kind of fault, oldest first."""
-    same = [i for i in incidents if i.fault == incident.fault and i.began < incident.began]
-    return sorted(same, key=lambda i: i.began)[-RUNS_MAX:]
-
-
-def stage_durations(runs: Sequence[Incident]) -> dict[StageName, StageDurations]:
-    """Return duration statistics for each stage that completed in the given incidents."""
-    statistics: dict[StageName, StageDurations] = {}
-    for name in STAGES:
-        stages = [run.stage(name) for run in runs]
-        times = sorted(
-            stage.ended - stage.began
-            for stage in stages
-            if stage.began and stage.ended and not stage.skipped and not stage.overtaken
-        )
-        if times:
-            median = (times[(len(times) - 1) // 2] + times[len(times) // 2]) // 2
-            statistics[name] = StageDurations(median, times[0], times[-1], len(times))
-    return statistics

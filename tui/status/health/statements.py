@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence, Sized
+from collections.abc import Iterable
 from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.findings import Finding, StatementCode
 from cluster.membership.members import NodeId
-from tui.view.format import counted, joined
+from tui.view.format import counted
 
 REPLICA_CODES: Final = ("replicas-available", "replicas-reduced", "replica-layout")
 """Codes of the statement about how many replicas are available."""
@@ -75,26 +75,9 @@ def short_text(finding: Finding) -> str:
     return ", ".join(filter(None, (finding.short or finding.impact, finding.short_cause)))
 
 
-def agreeing(names: Sized, singular: str, plural: str) -> str:
-    """Return `singular` if there is exactly one name, and `plural` otherwise."""
-    return singular if len(names) == 1 else plural
-
-
-def with_verb(names: Sequence[NodeId], singular: str, plural: str, most: int = 5) -> str:
-    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `most`
-    nodes are counted instead of listed.
-    """
-    return f"{joined(list(names), most)} {agreeing(names, singular, plural)}"
-
-
 def hints_waiting(count: int, target: NodeId | None = None) -> Finding | None:
     """Return a message about undelivered hints, or None if there are none."""
     if not count:
         return None
     text = f"{counted(count, 'hint waits', 'hints wait')} for {target or 'delivery'}"
     return statement("hints-waiting", text, nodes=[target] if target else [])
-
-
-def capitalized(text: str) -> str:
-    """Return `text` with an uppercase first letter."""
-    return text[:1].upper() + text[1:]

@@ -1,0 +1,232 @@
+"""PLACEHOLDER"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final
+
+from cluster.analysis.member_views import changed_names
+from cluster.membership.members import MemberState, NodeId
+from tui.status.state.agreement import (
+    RECENT_US,
+    connected_components,
+    considered_dead_by,
+    is_live,
+    summarize_opinions,
+)
+from tui.view.model import Belief, NodeView
+
+Value = tuple[int, MemberState]
+"""The epoch and the state of a member, as one observer sees them."""
+SUSPECT: Final = MemberState.SUSPECT
+DEAD: Final = MemberState.DEAD
+REMOVED: Final = MemberState.REMOVED
+NOTHING: Final[Mapping[NodeId, Belief]] = {}
+
+
+class NodeRows(dict[NodeId, NodeView]):
+    """A dictionary of node views that records which entries were written during a batch of facts."""
+
+    def __init__(self, rows: Mapping[NodeId, NodeView]) -> None:
+        super().__init__(rows)
+        self.written: set[NodeId] = set()
+
+    def __setitem__(self, name: NodeId, row: NodeView) -> None:
+        self.written.add(name)
+        super().__setitem__(name, row)
+
+
+class OpinionCounts:
+    """Counts how many live nodes see each member in each state. The counts are computed on demand
+    during one call of `fold`.
+    """
+
+    def __init__(self, rows: NodeRows) -> None:
+        self._rows = rows
+        self._live: dict[NodeId, Mapping[NodeId, Belief]] = {}
+        """The membership row of each live observer, as it was last counted."""
+        self._epochs: dict[NodeId, int] = {}
+        """The epoch of each live observer."""
+        self._columns: dict[NodeId, Counter[Value]] = {}
+        self._dissenting: set[NodeId] = set()
+        self._accused: set[NodeId] = set()
+        """Members that most of the observers who know them consider suspect, dead or removed."""
+        self._partial: set[NodeId] = set()
+        """Members that some live observers know and others don't."""
+        self._partial_dissent: tuple[frozenset[NodeId], dict[NodeId, bool]] = frozenset(), {}
+        """A cache of whether nodes disagree about each member that only some nodes know, with the
+        set of `outcasts` for which the cache is valid.
+        """
+        self._dead: dict[NodeId, set[NodeId]] = {}
+        """The members that each live observer considers dead."""
+        self._mutual: set[tuple[NodeId, NodeId]] = set()
+        """Pairs of live observers that consider each other dead."""
+        self._split: bool | None = False
+        """Whether the cluster is split, or None if that must be recomputed."""
+        self._silent_at = 0
+        """The earliest time at which a live observer can have been silent for too long."""
+
+    def count(self, at: int) -> None:
+        """Update the counts for all nodes whose views have changed."""
+        rows, stale = self._rows, self._rows.written
+        if at > self._silent_at:
+            all_names = set(rows)
+            stale = all_names if not self._columns else stale | set(self._live)
+        changed: set[NodeId] = set()
+        for name in stale & rows.keys():
+            row = rows[name]
+            if is_live(row, at):
+                self._add_observer(name, row, changed)
+            elif name in self._live:
+                self._remove_observer(name, changed)
+            if name not in self._columns:
+                self._columns[name] = self._count_column(name)
+                changed.add(name)
+        self._rows.written = set()
+        if at > self._silent_at:
+            last = min((rows[name].reported_at for name in self._live), default=at)
+            self._silent_at = last + RECENT_US
+        for name in changed:
+            self._classify_column(name)
+
+    @property
+    def outcasts(self) -> frozenset[NodeId]:
+        """The running nodes that most of their peers consider suspect, dead or removed."""
+        accused = self._accused & self._live.keys()
+        return frozenset(accused) if len(accused) < len(self._live) else frozenset()
+
+    @property
+    def dissent(self) -> bool:
+        """Whether any reporting node disagrees with the majority about the state of a member."""
+        if self._dissenting:
+            return True
+        if not self._partial:
+            return False
+        outcasts = self.outcasts
+        if self._partial_dissent[0] != outcasts:
+            self._partial_dissent = outcasts, {}
+        known = self._partial_dissent[1]
+        observers = tuple(name for name in self._rows if name in self._live)
+        for name in self._partial:
+            if name not in known:
+                known[name] = summarize_opinions(name, self._rows, observers, outcasts).dissent > 0
+            if known[name]:
+                return True
+        return False
+
+    @property
+    def split(self) -> bool:
+        """Whether the cluster is split into two or more groups, as in `agreement.divided`."""
+        if self._split is None:
+            self._split = self._divided()
+        return self._split
+
+    def _divided(self) -> bool:
+        rows = self._rows
+        if not any(
+            a in considered_dead_by(rows, b, (a,)) and b in considered_dead_by(rows, a, (b,))
+            for a, b in self._mutual
+        ):
+            return False
+        live = [name for name, row in self._live.items() if row]
+        cut = {
+            name: considered_dead_by(rows, name, self._dead[name] & self._live.keys())
+            for name in live
+        }
+        return len(connected_components(cut)) > 1
+
+    # --- Rows ------------------------------------------------------------------------------------
+
+    def _add_observer(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
+        """Add the current member list of a live node to the counts."""
+        before = self._live.get(name)
+        if before is row.beliefs and self._epochs[name] == row.epoch:
+            return
+        if before is None:
+            changed.update(self._columns)  # A new observer affects every column.
+            before = self._live[name] = NOTHING
+            self._dead[name] = set()
+            self._split = None
+        if self._epochs.get(name) != row.epoch:
+            self._epochs[name] = row.epoch
+            self._split = None
+        self._live[name] = row.beliefs
+        self._count_changes(name, before, row.beliefs, changed)
+
+    def _remove_observer(self, name: NodeId, changed: set[NodeId]) -> None:
+        self._count_changes(name, self._live[name], NOTHING, changed)
+        del self._live[name], self._dead[name], self._epochs[name]
+        changed.update(self._columns)
+        self._split = None
+
+    def _count_changes(
+        self,
+        observer: NodeId,
+        before: Mapping[NodeId, Belief],
+        after: Mapping[NodeId, Belief],
+        changed: set[NodeId],
+    ) -> None:
+        """Update the counts for the entries that differ between two versions of a node's member
+        list.
+        """
+        for name in changed_names(before, after):
+            old, new = before.get(name), after.get(name)
+            column = self._columns.get(name)
+            if column is not None:
+                if old is not None:
+                    _decrement(column, (old.epoch, old.state))
+                if new is not None:
+                    column[new.epoch, new.state] += 1
+                changed.add(name)
+            dead = new is not None and DEAD <= new.state <= REMOVED
+            if dead or (old is not None and DEAD <= old.state <= REMOVED):
+                self._set_dead(observer, name, dead=dead)
+
+    def _set_dead(self, observer: NodeId, subject: NodeId, *, dead: bool) -> None:
+        """Record whether an observer considers a member dead."""
+        pair = (observer, subject) if observer < subject else (subject, observer)
+        if not dead:
+            self._dead[observer].discard(subject)
+            self._mutual.discard(pair)
+            self._split = None if self._split else self._split
+            return
+        self._dead[observer].add(subject)
+        if subject in self._live and observer in self._dead[subject]:
+            self._mutual.add(pair)
+        if self._mutual and not self._split:
+            self._split = None
+
+    # --- Columns ---------------------------------------------------------------------------------
+
+    def _count_column(self, name: NodeId) -> Counter[Value]:
+        """Recount how many live nodes see a member in each state."""
+        beliefs = (row.get(name) for row in self._live.values())
+        return Counter([(b.epoch, b.state) for b in beliefs if b is not None])
+
+    def _classify_column(self, name: NodeId) -> None:
+        """Recompute three flags for one member: the nodes disagree about its state, most nodes
+        consider it suspect or dead, and some nodes don't know it.
+        """
+        column = self._columns[name]
+        others = len(self._live) - (name in self._live)
+        known = column.total()
+        voters = known and others
+        if known and known < others:
+            self._partial.add(name)
+            self._partial_dissent[1].pop(name, None)
+            voters = known if max(column)[1] >= REMOVED else others
+        else:
+            self._partial.discard(name)
+        dissents = known == others and len(column) > 1
+        (self._dissenting.add if dissents else self._dissenting.discard)(name)
+        accusers = sum(n for (_, state), n in column.items() if SUSPECT <= state <= REMOVED)
+        (self._accused.add if 2 * accusers > voters else self._accused.discard)(name)
+
+
+def _decrement(column: Counter[Value], value: Value) -> None:
+    left = column[value] - 1
+    if left:
+        column[value] = left
+    else:
+        del column[value]

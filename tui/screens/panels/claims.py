@@ -1,0 +1,222 @@
+"""PLACEHOLDER"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.analysis.masters import dual_master_us, shared_terms
+from cluster.config import SECOND
+from tui.glyphs import Glyphs
+from tui.scene import Scene
+from tui.screens.panels.forecast import profile_of
+from tui.status.health.incidents import audit_was_early
+from tui.status.health.refusals import SPAN_US, current_share, low_success_rate
+from tui.status.state.agreement import agreement
+from tui.status.state.coverage import (
+    common_ring,
+    partitions_by_replica_count,
+    replicas_per_member,
+)
+from tui.status.state.masters import architecture_of
+from tui.view.format import counted, duration
+
+ClaimMark = Literal["yes", "no", "open", "pending"]
+"""The status of a checked guarantee. The status is "pending" until the guarantee has been tested.
+"""
+NO_WRITE_LOST: Final = "No acknowledged write lost"
+
+OUTAGE_BOUND_US = SECOND // 2
+"""Longest time for which writes may be rejected after a kill."""
+
+
+class MeasuredClaim(Struct, frozen=True):
+    """A guarantee of the cluster, such as "no write is lost", with the measurement that shows
+    whether it holds.
+    """
+
+    mark: ClaimMark
+    text: str
+    figure: str
+    brief: str
+    """The claim and its figure in at most 34 characters."""
+
+    def shape(self, glyphs: Glyphs) -> tuple[str, str]:
+        """Return the symbol and the colour role that show whether the guarantee holds."""
+        match self.mark:
+            case "yes":
+                return glyphs.yes, "good"
+            case "no":
+                return glyphs.no, "bad"
+            case "open":
+                return glyphs.suspect, "warn"
+            case "pending":
+                return glyphs.joining, "muted"
+
+
+def claims(scene: Scene) -> list[MeasuredClaim]:
+    results = [_durability_claim(scene)]
+    if architecture_of(scene.view) != "masterless":
+        results += [
+            _one_master(scene),
+            _none_discarded(scene),
+        ]  # These come early, in case not all claims fit.
+    results += [
+        _acknowledgement_claim(scene),
+        _agreement_claim(scene),
+        _quorum_claim(scene),
+        _availability_claim(scene),
+    ]
+    if architecture_of(scene.view) == "masterless":
+        results.append(_balance_claim(scene))
+    return [claim for claim in results if claim is not None]
+
+
+def data_claims(scene: Scene) -> list[MeasuredClaim]:
+    """Return the guarantees about client reads and writes, each with its measured result."""
+    results = [
+        _durability_claim(scene),
+        _one_master(scene),
+        _none_discarded(scene),
+        _acknowledgement_claim(scene),
+        _availability_claim(scene),
+    ]
+    return [claim for claim in results if claim is not None]
+
+
+def _durability_claim(scene: Scene) -> MeasuredClaim | None:
+    """Return the result of the last audit, which reads back the acknowledged writes."""
+    load = scene.view.load
+    if load is None or load.unreadable < 0 or not load.audited:
+        return None
+    figure = f"{load.audited - load.unreadable:,} of {load.audited:,} read back"
+    if not load.unreadable:
+        return MeasuredClaim("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
+    brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
+    return MeasuredClaim(
+        "open" if audit_was_early(scene.view) else "no", NO_WRITE_LOST, figure, brief
+    )
+
+
+def _acknowledgement_claim(scene: Scene) -> MeasuredClaim | None:
+    """Report whether all client writes were acknowledged, and how many were not. This differs from
+    the event log, which reports individual attempts.
+    """
+    load = scene.view.load
+    if load is None or not load.acknowledged:
+        return None
+    missed = load.failed + load.maybe
+    result = "unacked" if load.maybe else "failed"
+    return MeasuredClaim(
+        "open" if missed else "yes",
+        f"{counted(load.acknowledged, 'write')} acknowledged",
+        f"{missed:,} {result} after retries",
+        f"{counted(missed, 'write')} {result} after retries",
+    )
+
+
+def _format_share(share: float) -> str:
+    """Format a share as a percentage that is never rounded up to 100."""
+    return "99.9%" if 0.999 < share < 1 else f"{share:.1%}"
+
+
+def _availability_claim(scene: Scene) -> MeasuredClaim | None:
+    """Report the cluster's availability so far. The calculation is the same one that the `compare`
+    command uses for a finished run.
+    """
+    load = scene.view.load
+    if load is None or load.answered < 0:
+        return None
+    share = _format_share(load.answered)
+    text = f"{share} of operations served"
+    refused = low_success_rate(scene.view, scene.now)
+    if refused is not None:
+        recent = (
+            f"{_format_share(refused.answered / refused.tried)} in the last {SPAN_US // SECOND} s"
+        )
+        current = current_share(scene.view)
+        latest = f"now {_format_share(current.answered / current.tried)}" if current else recent
+        return MeasuredClaim("no", text, recent, f"{share} served, {latest}")
+    outage = max(load.outage_us, load.unwritten_us)
+    short = outage <= OUTAGE_BOUND_US
+    only_writes = not short and load.unwritten_us > load.outage_us
+    noun = "write outage" if only_writes else "longest wait" if short else "longest outage"
+    mark: ClaimMark = "yes" if short else "open"
+    if mark == "open" and outage <= scene.view.calm_outage_us:
+        mark = "pending"  # The bound applies to failures, and no failure has caused this outage.
+    brief = f"{share} served, {'max wait' if short else 'outage'} {duration(outage)}"
+    return MeasuredClaim(mark, text, f"{noun} {duration(outage)}", brief)
+
+
+def _one_master(scene: Scene) -> MeasuredClaim | None:
+    """Report whether two nodes ever acted as master at the same time. Return None for architectures
+    that don't elect a master.
+    """
+    kind, reigns = architecture_of(scene.view), scene.view.court.reigns
+    if kind not in ("failover", "majority") or not reigns:
+        return None
+    terms = counted(len({reign.term for reign in reigns}), "term")
+    if kind == "majority":
+        # A deposed master can keep acting until it learns of the new term, but it can't commit.
+        shared = shared_terms(reigns)
+        figure = f"two masters in {counted(len(shared), 'term')}" if shared else f"{terms} checked"
+        brief = figure if shared else f"one master per term ({terms})"
+        return MeasuredClaim("no" if shared else "yes", "No term has two masters", figure, brief)
+    overlap = dual_master_us(reigns, scene.now)
+    figure = f"two masters for {duration(overlap)}" if overlap else f"{terms} checked"
+    brief = figure if overlap else f"one master at a time ({terms})"
+    return MeasuredClaim("no" if overlap else "yes", "One master at a time", figure, brief)
+
+
+def _none_discarded(scene: Scene) -> MeasuredClaim | None:
+    """Report how many acknowledged writes were discarded. Return None unless the architecture is
+    `failover`, the only one that discards such writes.
+    """
+    if architecture_of(scene.view) != "failover":
+        return None
+    count = sum(discard.count for discard in scene.view.court.discards)
+    figure = f"{counted(count, 'write')} discarded"
+    return MeasuredClaim("no" if count else "yes", "No acked write discarded", figure, figure)
+
+
+def _agreement_claim(scene: Scene) -> MeasuredClaim | None:
+    """Report whether the nodes agree on membership. A network split counts as disagreement even
+    before the nodes have detected the split.
+    """
+    judged = agreement(scene.view, scene.now)
+    live, text = len(judged.observers), "Nodes agree on membership"
+    if live < 2:
+        return None
+    if sides := judged.sides or judged.parted:
+        sizes = f": {' | '.join(str(len(side)) for side in sides)}" if len(sides) <= 4 else ""
+        figure = f"split, {len(sides)} sides{sizes}"
+        return MeasuredClaim("no", text, figure, figure)
+    agreeing = live if judged.all else min(judged.agreeing, live)
+    figure = f"{agreeing} of {live} views agree"
+    return MeasuredClaim("yes" if judged.all else "open", text, figure, figure)
+
+
+def _quorum_claim(scene: Scene) -> MeasuredClaim | None:
+    judged = agreement(scene.view, scene.now)
+    counts = partitions_by_replica_count(scene.view.nodes, judged, scene.now)
+    quorum = max((n.read_quorum for n in scene.view.nodes.values()), default=0)
+    if not counts or not quorum or len(counts) <= quorum:
+        return None
+    total, safe = sum(counts), sum(counts[quorum:])
+    figure = f"{safe} of {total} partitions"
+    text = f"Quorum of {quorum} {'on one side' if judged.parted else 'reachable'}"
+    return MeasuredClaim("yes" if safe == total else "no", text, figure, f"quorum for {figure}")
+
+
+def _balance_claim(scene: Scene) -> MeasuredClaim | None:
+    ring = common_ring(scene.view.nodes, scene.now)
+    config = profile_of(scene)
+    if ring is None or config is None or len(ring.members) <= ring.replicas:
+        return None
+    replicas = replicas_per_member(ring).values()
+    mean, most = sum(replicas) / len(replicas), max(replicas)
+    bound = max(config.ring.load_slack, (int(mean * config.ring.load_slack) + 1) / mean)
+    figure = f"largest share {most / sum(replicas):.1%}"
+    text = f"Load within {bound:.2f} × the mean"
+    return MeasuredClaim("yes" if most <= mean * bound + 1e-9 else "no", text, figure, figure)

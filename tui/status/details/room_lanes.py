@@ -1,0 +1,175 @@
+"""PLACEHOLDER"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, NamedTuple
+
+from cluster.membership.members import NOBODY, NodeId
+from cluster.rooms.behaviour import room_key
+from cluster.store.ring import partition_of
+from tui.status.health.rooms import is_instance_running, room_host_liveness
+from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.coverage import common_ring, serves
+from tui.view.model import ClusterView
+from tui.view.rooms import RoomMove, RoomPlace, RoomView
+
+LINGER_US: Final = 1_200_000
+"""Microseconds for which a room that has just moved is marked in its old and new lanes."""
+
+RoomMark = Literal[
+    "serving", "arrived", "starting", "moving", "left", "orphan", "behind", "twin", "failed"
+]
+"""The display state of a room in a lane.
+
+- `left`: the room has moved to `RoomCell.to`.
+- `orphan`: the room's node died, and no other node serves the room yet.
+- `behind`: a stale instance on a stopped or fenced node, while the room runs elsewhere.
+"""
+
+
+class RoomCell(NamedTuple):
+    """A room as it is displayed in one node's list of rooms."""
+
+    spot: int
+    room: str
+    mark: RoomMark
+    to: NodeId = NOBODY
+    """The node to which the room is moving or has moved."""
+
+
+def lanes(view: ClusterView, now: int, judged: Agreement) -> dict[NodeId, list[RoomCell]]:
+    """Return the rooms to display for each node, sorted by their position on the hash ring. The
+    nodes keep the order of the cluster view.
+    """
+    alive = room_host_liveness(view, now, judged)
+    rooms = view.rooms
+    cells_by_node: dict[NodeId, list[RoomCell]] = {name: [] for name in view.nodes}
+    arrivals = _recent_arrivals(view, now)
+    epochs = {name: view.nodes[name].epoch for name, counts in alive.items() if counts}
+    for name, room in rooms.by_name.items():
+        if len(room.places) == 1:
+            place = room.places[0]
+            node = place.node
+            steady = place.state == "serving" and name not in arrivals
+            if steady and epochs.get(node, place.epoch + 1) <= place.epoch:
+                cells_by_node[node].append(RoomCell(room.spot, name, "serving"))
+                continue
+            lane = cells_by_node.get(node)
+            if lane is not None:
+                mark = _instance_mark(view, place, alive, arrivals, room.name)
+                lane.append(RoomCell(room.spot, room.name, mark, place.to))
+        elif room.places:
+            _add_instance_cells(view, room, alive, cells_by_node, arrivals)
+    for move in arrivals.values():
+        lane = cells_by_node.get(move.source)
+        room = rooms.by_name.get(move.room)
+        if lane is None or room is None or any(p.node == move.source for p in room.places):
+            continue
+        lane.append(RoomCell(move.spot, move.room, "left", move.to))
+    for lane in cells_by_node.values():
+        lane.sort()
+    return cells_by_node
+
+
+def moving_now(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[RoomMove]]:
+    """Return the room moves that are in progress or have just finished.
+
+    The moves are grouped by (source node, destination node), and the oldest group comes first.
+    """
+    routes: dict[tuple[NodeId, NodeId], list[RoomMove]] = {}
+    for move in view.rooms.flights.values():
+        started = move.began <= now and not move.stayed
+        if started and (not move.ended or now - move.ended < LINGER_US):
+            routes.setdefault((move.source, move.to), []).append(move)
+    return routes
+
+
+def _recent_arrivals(view: ClusterView, now: int) -> dict[str, RoomMove]:
+    """Return the moves that completed within the last `LINGER_US`, by room name."""
+    return {
+        move.room: move
+        for move in view.rooms.flights.values()
+        if move.ended and not move.stayed and 0 <= now - move.ended < LINGER_US
+    }
+
+
+def _instance_mark(
+    view: ClusterView,
+    place: RoomPlace,
+    alive: dict[NodeId, bool],
+    arrivals: dict[str, RoomMove],
+    room: str,
+) -> RoomMark:
+    """Return the display state of a room instance, ignoring any other instances of the room."""
+    if not is_instance_running(view, place, alive):
+        return "failed" if place.state == "failed" else "orphan"
+    if place.state != "serving":
+        return place.state
+    landed = arrivals.get(room)
+    return "arrived" if landed is not None and landed.to == place.node else "serving"
+
+
+def _add_instance_cells(
+    view: ClusterView,
+    room: RoomView,
+    alive: dict[NodeId, bool],
+    cells_by_node: dict[NodeId, list[RoomCell]],
+    arrivals: dict[str, RoomMove],
+) -> None:
+    served = [
+        p.node for p in room.places if p.state == "serving" and is_instance_running(view, p, alive)
+    ]
+    for place in room.places:
+        lane = cells_by_node.get(place.node)
+        if lane is None:
+            continue
+        mark = _instance_mark(view, place, alive, arrivals, room.name)
+        if mark == "orphan" and served:
+            mark = "behind"
+        elif mark == "moving" and place.to in served:
+            mark = "left"
+        elif mark in ("serving", "arrived") and len(served) > 1:
+            mark = "twin"
+        lane.append(RoomCell(room.spot, room.name, mark, place.to))
+
+
+def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step: int) -> str:
+    """Return the name of the next or previous room for keyboard navigation.
+
+    After a node's last room, the selection continues with the adjacent node. If no room is
+    selected, it starts at `node`. Rooms that have moved away are skipped. Return an empty string if
+    there are no rooms.
+    """
+    order: list[str] = []
+    first = ""
+    for name, lane in lanes(view, now, agreement(view, now)).items():
+        selectable = [cell.room for cell in lane if cell.mark not in ("left", "behind")]
+        if name == node and selectable:
+            first = selectable[0 if step > 0 else -1]
+        order += [candidate for candidate in selectable if candidate not in order[-1:]]
+    if not order:
+        return ""
+    if room not in order:
+        return first or order[0 if step > 0 else -1]
+    return order[(order.index(room) + step) % len(order)]
+
+
+class Home(NamedTuple):
+    """The partition and the node to which the ring assigns a room."""
+
+    partition: int
+    partitions: int
+    node: NodeId
+    """The first available owner of the partition, or the first owner if none is available."""
+
+
+def home_of(view: ClusterView, room: str, now: int) -> Home | None:
+    """Return the node to which the current ring assigns a room, or None if there is no ring."""
+    ring = common_ring(view.nodes, now)
+    if ring is None:
+        return None
+    partition = partition_of(room_key(room), ring.partitions)
+    judged = agreement(view, now)
+    owners = [ring.members[index] for index in ring.owners[partition]]
+    available = [n for n in owners if n in view.nodes and serves(view.nodes[n], judged)]
+    return Home(partition, ring.partitions, (available or owners)[0])

@@ -1,0 +1,60 @@
+"""The architecture of a cluster, and the nodes that act as its master."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from cluster.analysis.masters import MasterSpan, open_span
+from cluster.config import ArchitectureName
+from cluster.membership.members import MemberState, NodeId
+from tui.status.state.agreement import agreement, is_live
+from tui.view.model import ClusterView, NodeView
+
+Mastership = Literal["acting", "silent", ""]
+"""A node's status as master. `acting` means that the node is live and acts as master, which several
+nodes can do at once. `silent` means that it is paused or unresponsive, and will act as master when
+it resumes.
+"""
+
+
+def architecture_of(view: ClusterView) -> ArchitectureName:
+    """Return the cluster architecture that the nodes report."""
+    for node in view.nodes.values():
+        if node.architecture != "masterless":
+            return node.architecture
+    return "masterless"
+
+
+def mastership(view: ClusterView, node: NodeView, now: int) -> Mastership:
+    if not node.rule.leads or node.process == "gone" or node.departed:
+        return ""
+    if is_live(node, now):
+        return "acting"
+    state = agreement(view, now).state(node.name)
+    stopped = node.process == "paused" or state in (MemberState.ALIVE, MemberState.SUSPECT)
+    return "silent" if stopped else ""
+
+
+def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:
+    """Return the live nodes that act as master."""
+    return tuple(n.name for n in view.nodes.values() if n.rule.leads and is_live(n, now))
+
+
+def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
+    """Return the other live nodes that recognize `master` as their master."""
+    return [
+        n.name for n in view.nodes.values()
+        if n.name != master and n.rule.master == master and is_live(n, now)
+    ]  # fmt: skip
+
+
+def leading_since(view: ClusterView, name: NodeId) -> int:
+    """Return the time at which a node's current term as master began, or 0 if it is unknown."""
+    span = open_span(view.court.reigns, name)
+    return span.began if span is not None else 0
+
+
+def last_mastership(view: ClusterView) -> MasterSpan | None:
+    """Return the most recently ended period in which a node was master, or None if there is none."""
+    ended_spans = [span for span in view.court.reigns if span.ended]
+    return max(ended_spans, key=lambda span: span.ended, default=None)

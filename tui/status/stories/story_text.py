@@ -1,0 +1,247 @@
+"""Describes stories and their steps in words."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Set
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.facts import (
+    Fact,
+    FactId,
+    FaultHealed,
+    FaultInjected,
+    HintsDelivered,
+    HintStored,
+    MemberChanged,
+    MessageReceived,
+    MessageSent,
+    OperationFinished,
+    OperationStarted,
+    ProbeMissed,
+    ReadRepaired,
+    SiblingsKept,
+    SuspicionConfirmed,
+    SuspicionRaised,
+    SuspicionRefuted,
+)
+from cluster.membership.members import NOBODY, MemberState, NodeId
+from tui.status.stories.message_terms import message_terms
+from tui.status.stories.story import (
+    LEARNERS_MAX,
+    Story,
+    StoryStep,
+    operation_kind,
+    operation_result,
+    reported_states,
+)
+from tui.status.stories.trace_index import TraceIndex
+from tui.status.text.event_log import fault_fact_text
+from tui.view.format import StatusLine, Tone, counted, duration, joined, latency, listed
+from tui.view.message_rates import family_of
+
+_ON_ARRIVAL: Final = {
+    "replicawrite": "stores",
+    "replicaread": "reads",
+    "forward": "coordinates",
+    "relay": "decides",
+    "pingreq": "probes indirectly",
+    "nack": "gets a nack",
+}
+"""The label for a node's action when a message arrives, by message kind."""
+
+
+def _message_name(kind: str) -> str:
+    return message_terms(kind).labels[0]
+
+
+def step_label(fact: Fact, implied: NodeId | None = None) -> str:
+    """Return the text to draw next to a step in a trace diagram. The text is empty if the step's
+    symbol is enough. A label about the state of the node `implied` omits that node's name.
+    """
+    match fact.payload:
+        case OperationStarted(kind=kind, key=key):
+            return f"{kind} {key}"
+        case OperationFinished(outcome=outcome, took_us=took):
+            return f"{outcome} after {latency(took)}"
+        case MessageReceived(kind=kind):
+            return _ON_ARRIVAL.get(kind, "")
+        case HintStored(target=target):
+            return f"hint for {target}"
+        case HintsDelivered(target=target, delivered=delivered):
+            return f"{counted(delivered, 'hint')} to {target}"
+        case SiblingsKept(count=count):
+            return f"{count} siblings"
+        case ReadRepaired(replicas=replicas):
+            return f"repairs {listed(replicas)}"
+        case FaultInjected() | FaultHealed() as fault:
+            unnamed = replace(fault, subject=NOBODY) if fault.subject == implied else fault
+            return fault_fact_text(unnamed).lstrip()
+        case _:
+            return _membership_label(fact, implied)
+
+
+def _membership_label(fact: Fact, implied: NodeId | None) -> str:
+    match fact.payload:
+        case ProbeMissed(target=target):
+            return "silent" if target == implied else f"{target} silent"
+        case SuspicionRaised(subject=subject, accuser=accuser):
+            return f"suspects {subject}" if accuser == fact.node else ""
+        case SuspicionConfirmed(accuser=accuser, confirmations=count):
+            return f"{accuser} confirms" if accuser else counted(count, "confirmation")
+        case SuspicionRefuted():
+            return "refutes"
+        case MemberChanged(claim=claim):
+            return claim.state.word if claim.name == implied else f"{claim.name} {claim.state.word}"
+        case _:
+            return ""
+
+
+def describe_step(step: StoryStep, story: Story) -> str:
+    """Describe a step in one sentence, without its time."""
+    fact = step.fact
+    match fact.payload:
+        case MessageSent(to=to, kind=kind, key=key, about=about):
+            parts = (_message_name(kind), key, f"about {about}" if about else "")
+            return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_delivery_text(step, story)}"
+        case MessageReceived(sender=sender, kind=kind):
+            return f"{fact.node} receives “{_message_name(kind)}” from {sender}"
+        case OperationStarted(kind=kind, key=key, owners=owners):
+            return f"{fact.node} receives {kind} {key}; replicas: {listed(owners)}"
+        case OperationFinished(outcome=outcome, replicas=replicas, took_us=took):
+            confirmation = f", confirmed by {joined(replicas)}" if replicas else ""
+            return f"{fact.node} returns {outcome} after {latency(took)}{confirmation}"
+        case ProbeMissed(target=target, waited_us=waited, asked=asked):
+            others = f" and asks {joined(asked)} to probe it" if asked else ""
+            return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
+        case MemberChanged(claim=claim, teller=teller):
+            source = f", as reported by {teller}" if teller not in (fact.node, "") else ""
+            return f"{fact.node} marks {claim.name} as {claim.state.word}{source}"
+        case SuspicionRaised(subject=subject, accuser=accuser, evidence=evidence):
+            reason = "refused a connection" if evidence == "refused" else "is silent"
+            return f"{fact.node} suspects {subject}, which {reason} (reported by {accuser})"
+        case HintStored(target=target):
+            return f"{fact.node} stores a hint for {target}"
+        case _:
+            return f"{fact.node}: {step_label(fact)}"
+
+
+def _delivery_text(step: StoryStep, story: Story) -> str:
+    arrow = next((a for a in story.arrows if a.sent == step.id), None)
+    if arrow is None or (not arrow.lost and arrow.received is None):
+        return "in flight"
+    if arrow.lost:
+        return "presumed lost (inferred)"
+    arrival = story.step(arrow.received)
+    took = arrival.fact.at - step.fact.at if arrival is not None else 0
+    return f"arrived after {latency(max(0, took))}"
+
+
+def title(story: Story) -> str:
+    """Return the title of a trace, such as "put cat"."""
+    match story.subject:
+        case "accusation":
+            is_dead = MemberState.DEAD in reported_states(story)
+            return f"{'failure' if is_dead else 'suspicion'} of {story.about}"
+        case "exchange":
+            return message_terms(story.arrows[0].kind).topic.lower()
+        case "operation":
+            return f"{operation_kind(story) or 'operation'} {story.key}"
+
+
+def summarize_story(story: Story) -> StatusLine:
+    """Summarize a trace in one line."""
+    match story.subject:
+        case "accusation":
+            tone, sentences = _summarize_accusation(story)
+            return StatusLine(" ".join(sentences), tone, sentences[-1])
+        case "exchange":
+            return _summarize_exchange(story)
+        case "operation":
+            return _summarize_operation(story)
+
+
+def summary_sentences(story: Story) -> list[str]:
+    """Return the sentences of a trace's summary."""
+    is_accusation = story.subject == "accusation"
+    return _summarize_accusation(story)[1] if is_accusation else [summarize_story(story).text]
+
+
+def _summarize_exchange(story: Story) -> StatusLine:
+    lost = sum(arrow.lost for arrow in story.arrows)
+    text = (
+        f"{title(story).capitalize()} from {story.about} to {story.arrows[0].to}:"
+        f" {counted(len(story.arrows), 'traced message')}{f', {lost} presumed lost' if lost else ''}."
+    )
+    return StatusLine(text, "warn" if lost else "plain", text)
+
+
+def _summarize_operation(story: Story) -> StatusLine:
+    result, kind = operation_result(story), operation_kind(story)
+    clauses: list[str] = []
+    tone: Tone = "plain"
+    if result is None:
+        outcome = "has no result yet"
+    elif result.outcome in ("ok", "absent"):
+        tone = "good"
+        verb = "succeeded" if result.outcome == "ok" else "found no value"
+        outcome = f"{verb} in {latency(result.took_us)}"
+        if result.replicas:
+            action = "responded" if kind == "get" else "stored it"
+            clauses.append(f"{joined(result.replicas)} {action}")
+    else:
+        tone, outcome = "bad", f"ended as “{result.outcome}” after {latency(result.took_us)}"
+    if lost := list(dict.fromkeys(arrow.to for arrow in story.arrows if arrow.lost)):
+        tone = "warn" if tone == "good" else tone
+        clauses.append(f"{joined(lost)} didn't respond")
+    for step in story.steps:
+        if isinstance(step.fact.payload, HintStored):
+            clauses.append(f"{step.fact.node} keeps a hint for {step.fact.payload.target}")
+            break
+    text = f"{title(story)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
+    brief = f"{kind} {outcome}{f': {clauses[-1]}' if clauses else ''}."
+    return StatusLine(text, tone, brief)
+
+
+def _summarize_accusation(story: Story) -> tuple[Tone, list[str]]:
+    about = story.about
+    observers: dict[MemberState, dict[NodeId, int]] = {}
+    for step in story.steps:
+        payload = step.fact.payload
+        if isinstance(payload, MemberChanged) and payload.claim.name == about:
+            observers.setdefault(payload.claim.state, {}).setdefault(step.fact.node, step.fact.at)
+    missed = next((s.fact for s in story.steps if isinstance(s.fact.payload, ProbeMissed)), None)
+    parts = [f"{about} missed a probe from {missed.node}."] if missed is not None else []
+    tone: Tone = "bad" if MemberState.DEAD in observers else "warn"
+    state = MemberState.DEAD if MemberState.DEAD in observers else MemberState.SUSPECT
+    if times := observers.get(state):
+        span = max(times.values()) - story.began
+        # Without the suspicion, the story lacks the start of the detection.
+        complete = span > 0 and MemberState.SUSPECT in observers
+        within = f" within {duration(span)}" if complete else ""
+        least = "At least " if len(times) >= LEARNERS_MAX else ""
+        parts.append(
+            f"{least}{counted(len(times), 'node')} marked {about} as {state.word}{within}."
+        )
+    return tone, parts or [f"{about} was suspected."]
+
+
+def message_counts_text(story: Story) -> str:
+    """Format the number of messages of each kind in a trace, such as "write 2   ack 2"."""
+    totals = Counter(_message_name(arrow.kind) for arrow in story.arrows)
+    return "   ".join(f"{name} {count}" for name, count in totals.items())
+
+
+def hidden_messages_text(index: TraceIndex, story: Story, also: Set[FactId] = frozenset()) -> str:
+    """Describe the unrelated messages that a trace diagram omits, with a count for each category.
+    Messages in `also` are not counted.
+    """
+    drawn = {step.id for step in story.steps} | also
+    last = max(step.fact.at for step in story.steps)
+    totals: Counter[str] = Counter()
+    for fact in index.between(story.began, last):
+        if isinstance(fact.payload, MessageSent):
+            totals[family_of(fact.payload.kind)] += fact.id not in drawn
+    return "  ".join(f"{family} {count}" for family, count in sorted(totals.items()) if count)

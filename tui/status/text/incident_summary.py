@@ -1,0 +1,137 @@
+"""Summarizes an incident in a label or in one line, for lists of incidents."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.analysis.incident_stages import (
+    Incident,
+    IncidentStage,
+    StageName,
+)
+from cluster.faults import FAULTS
+from tui.view.format import counted, duration
+
+_STAGE_LABELS: Final[dict[StageName, str]] = {
+    "silent": "silent",
+    "suspected": "suspect",
+    "dead": "dead",
+    "promoted": "dead",
+    "covered": "replaced",
+    "hints": "dead",
+    "rebuilt": "removed",
+    "back": "returning",
+    "returned": "returning",
+    "trees clean": "returning",
+    "one view": "returning",
+}
+
+
+def incident_state_label(incident: Incident) -> str:
+    """Return a one-word state for an open incident, based on its latest stage."""
+    if incident.stage("back").began:
+        return "back" if incident.stage("back").ended else "returning"
+    begun = [s for s in incident.stages if s.began and s.name not in ("hints", "one view")]
+    return _STAGE_LABELS[begun[-1].name] if begun else "silent"
+
+
+def _state_since(incident: Incident) -> int:
+    """Return the time at which an open incident entered its current state."""
+    back = incident.stage("back")
+    if back.began:
+        return back.ended or back.began
+    state = incident_state_label(incident)
+    start_times = [s.began for s in incident.stages if s.began and _STAGE_LABELS[s.name] == state]
+    return incident.began if state == "silent" else min(start_times, default=incident.began)
+
+
+def outage_and_recovery(incidents: Sequence[Incident]) -> tuple[int, int]:
+    """Return the duration of the outage and of the recovery, in microseconds.
+
+    The outage lasts from the failure until the first node returns, and the recovery from then until
+    the last incident ends. The incidents must share one cause, and must have ended with their nodes
+    returning.
+    """
+    returned = min(incident.stage("back").began for incident in incidents)
+    return returned - incidents[0].began, max(incident.ended for incident in incidents) - returned
+
+
+def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
+    """Describe what happened to the hints that were stored for the failed nodes of these incidents."""
+    moved = sum(i.stage("hints").count for i in incidents if i.removed)
+    stored = sum(i.stage("hints").count for i in incidents if not i.removed)
+    delivered = sum(i.stage("returned").count for i in incidents)
+    outcomes = [f"{counted(moved, 'hint')} sent to new replicas"] if moved else []
+    if (
+        delivered and not moved and delivered < stored
+    ):  # The remaining hints are on a node that is down.
+        return [f"{delivered:,} of {counted(stored, 'hint')} delivered"]
+    return [*outcomes, f"{counted(delivered, 'hint')} delivered"] if delivered else outcomes
+
+
+_COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
+    "hints": ("hint stored", "hints stored"),
+    "rebuilt": ("partition re-replicated", "partitions re-replicated"),
+    "returned": ("hint delivered", "hints delivered"),
+}
+
+
+def what_happened(incident: Incident) -> str:
+    """Return the fault in a word or two, or "silent" if no fault was reported."""
+    fault = FAULTS.get(incident.fault)
+    return fault.done if fault is not None else "silent"
+
+
+def stage_count(stage: IncidentStage) -> str:
+    """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
+    if not stage.count or stage.name not in _COUNT_LABELS:
+        return ""
+    return f"{stage.count:,} {_COUNT_LABELS[stage.name][stage.count != 1]}"
+
+
+def detection_time_us(incident: Incident) -> int:
+    """Return the microseconds from a failure until all peers marked the node as dead, or 0 if they
+    never did.
+    """
+    dead = incident.stage("dead")
+    return dead.ended - incident.began if dead.ended and not dead.overtaken else 0
+
+
+def time_to_declare_us(incident: Incident) -> int:
+    """Return the microseconds until the failed node was declared dead, or 0 if not every node
+    marked it as dead.
+
+    In a network split, the first declaration counts, because the declaration reaches the cut-off
+    node's side only after the split heals.
+    """
+    known = detection_time_us(incident)
+    if known and incident.fault == "partition":
+        return incident.stage("dead").began - incident.began
+    return known
+
+
+def summary(incident: Incident, now: int) -> str:
+    if not incident.ended and incident.fault == "partition" and not incident.stage("back").began:
+        return f"unreachable for {duration(now - incident.began)}"
+    if not incident.ended:
+        return f"{incident_state_label(incident)} for {duration(now - _state_since(incident))}"
+    total = duration(incident.ended - incident.began)
+    if incident.false_alarm:
+        noticed = incident.stage("suspected").began
+        return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
+    parts: list[str] = []
+    if declared := time_to_declare_us(incident):
+        parts.append(f"declared dead after {duration(declared)}")
+    if not incident.returned and not incident.interrupted:
+        parts.append(stage_count(incident.stage("rebuilt")))
+        parts.append(f"removed from the ring after {total}")
+    elif incident.interrupted:
+        parts.append(f"rejoined and failed again after {total}")
+    else:
+        away, recovery = outage_and_recovery([incident])
+        parts.append(f"returned after {duration(away)}")
+        parts += hint_outcome_texts([incident])
+        if recovery and incident.stage("one view").ended:
+            parts.append(f"recovered after another {duration(recovery)}")
+    return ", ".join(part for part in parts if part)

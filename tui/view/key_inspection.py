@@ -1,0 +1,64 @@
+"""The state of the key inspector: each node's version of a key, and the results of reads."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Literal
+
+from msgspec import Struct
+
+from cluster.membership.members import NodeId
+from cluster.store.versions import CopyShown
+
+if TYPE_CHECKING:
+    NodeKey = NodeId | Any
+    """The key of a table by node. The public API names nodes with `str`, and `Any` permits that lookup."""
+else:
+    NodeKey = NodeId
+
+
+class KeyCopy(Struct, frozen=True):
+    """One node's replica of a key, or the reason why it couldn't be read."""
+
+    node: NodeId
+    at: int
+    """The time of the response in microseconds since 1970, or 0 if there was none."""
+    held: CopyShown | None = None
+    trouble: str = ""
+
+
+class KeyReading(Struct, frozen=True):
+    """The result of a client read through one node."""
+
+    through: NodeId
+    r: int
+    """The read quorum, or 0 for the cluster's default."""
+    status: int
+    """The HTTP status: 200 for one value, 300 for siblings, 404 if absent, 503 without a quorum, or
+    0 without a response.
+    """
+    took_us: int
+    replicas: tuple[NodeId, ...] = ()
+    detail: str = ""
+
+
+class Inspection(Struct, frozen=True):
+    """The latest query results for one key."""
+
+    key: str = ""
+    """The inspected key, or an empty string if none has been chosen."""
+    typing: str | None = None
+    """The text of the prompt that finds a key, or None if the prompt is closed."""
+    why_not: str = ""
+    """The reason why the nodes can't be queried, for example in a recording."""
+    copies: tuple[KeyCopy, ...] = ()
+    """One entry per queried node."""
+    readings: tuple[KeyReading, ...] = ()
+    offered: tuple[str, ...] = ()
+    """The keys that the user can choose from."""
+
+
+NO_INSPECTION = Inspection()
+CopyRelation = Literal["newest", "behind", "apart", "nothing", "unknown"]
+"""How one replica compares with the others: up to date, outdated, concurrent, empty, or unknown
+because its node didn't respond.
+"""

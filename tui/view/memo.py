@@ -1,0 +1,55 @@
+"""A cache for results that are computed from parts of a view."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Sequence
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+
+from cluster.membership.members import NodeId
+
+if TYPE_CHECKING:
+    NodeKey = NodeId | Any
+    """The key of a table by node. The public API names nodes with `str`, and `Any` permits that lookup."""
+else:
+    NodeKey = NodeId
+
+
+T = TypeVar("T")
+ENTRIES_MAX: Final = 1_024
+
+
+class Memo(Generic[T]):
+    """A bounded cache that is keyed by the identity of a value and by hashable arguments.
+
+    The cache keeps a reference to each value, so that its identity can't be reused while it is
+    cached.
+    """
+
+    def __init__(self, entries_max: int = ENTRIES_MAX) -> None:
+        self._entries: dict[Hashable, tuple[object, T]] = {}
+        self._entries_max = entries_max
+
+    def get(self, value: object, key: Hashable, make: Callable[[], T]) -> T:
+        """Return the cached result for `value` and `key`, calling `make` if there is none."""
+        return self._get_or_make((id(value), key), value, make)
+
+    def of(self, values: Sequence[object], key: Hashable, make: Callable[[], T]) -> T:
+        """Like `get`, but keyed by the identities of several values."""
+        return self._get_or_make((tuple(map(id, values)), key), values, make)
+
+    def peek(self, value: object, key: Hashable) -> T | None:
+        entry = self._entries.get((id(value), key))
+        return entry[1] if entry is not None else None
+
+    def forget(self, value: object, key: Hashable) -> None:
+        self._entries.pop((id(value), key), None)
+
+    def _get_or_make(self, cache_key: Hashable, value: object, make: Callable[[], T]) -> T:
+        entry = self._entries.get(cache_key)
+        if entry is not None:
+            return entry[1]
+        result = make()
+        if len(self._entries) >= self._entries_max:
+            del self._entries[next(iter(self._entries))]
+        self._entries[cache_key] = (value, result)
+        return result
