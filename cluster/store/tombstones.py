@@ -106,8 +106,14 @@ class ReapedKeys:
         return self._config.seals_max - len(self._entries)
 
     def put(self, partition: int, key: bytes, context: Context, receipts: Receipts = ()) -> None:
-        """Add an entry in memory. The caller must persist the result of `blob` to make it durable."""
+        """Add an entry in memory. The caller must persist the result of `blob` to make it durable.
+
+        The entry keeps only the receipts of repeated writes, because no other write has an attempt
+        that could still arrive.
+        """
         until = self._out.now + self._config.tombstone_grace_us
+        repeated = {receipt.write for receipt in receipts if receipt.repeated}
+        receipts = tuple(receipt for receipt in receipts if receipt.write in repeated)
         self._entries[partition, key] = _ReapedKey(partition, key, context, until, receipts)
 
     def blob(self) -> PutMeta:

@@ -214,6 +214,20 @@ paths:
           enum:
           - '0'
           - '1'
+      - name: X-Masterless-Write-Id
+        in: header
+        required: false
+        description: A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests
+          with the same identifier and content as attempts of one write.
+        schema:
+          type: string
+      - name: X-Masterless-Repeat
+        in: header
+        required: false
+        description: The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after
+          an attempt whose outcome is unknown.
+        schema:
+          type: string
       requestBody:
         description: The request body is the value, which can be up to 1 MiB. The node stores its `Content-Type`
           with it.
@@ -345,6 +359,20 @@ paths:
           the key doesn't exist.
         schema:
           type: string
+      - name: X-Masterless-Write-Id
+        in: header
+        required: false
+        description: A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests
+          with the same identifier and content as attempts of one write.
+        schema:
+          type: string
+      - name: X-Masterless-Repeat
+        in: header
+        required: false
+        description: The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after
+          an attempt whose outcome is unknown.
+        schema:
+          type: string
       responses:
         '200':
           description: A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a
@@ -458,6 +486,20 @@ paths:
         required: false
         description: Performs the request only if the key has none of the listed ETags. The value `*` requires that
           the key doesn't exist.
+        schema:
+          type: string
+      - name: X-Masterless-Write-Id
+        in: header
+        required: false
+        description: A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests
+          with the same identifier and content as attempts of one write.
+        schema:
+          type: string
+      - name: X-Masterless-Repeat
+        in: header
+        required: false
+        description: The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after
+          an attempt whose outcome is unknown.
         schema:
           type: string
       requestBody:
@@ -623,6 +665,20 @@ paths:
           enum:
           - '0'
           - '1'
+      - name: X-Masterless-Write-Id
+        in: header
+        required: false
+        description: A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests
+          with the same identifier and content as attempts of one write.
+        schema:
+          type: string
+      - name: X-Masterless-Repeat
+        in: header
+        required: false
+        description: The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after
+          an attempt whose outcome is unknown.
+        schema:
+          type: string
       requestBody:
         description: The request body is the message, which can be up to 16 KiB. It must be empty for `act=close`.
         content:
@@ -724,6 +780,20 @@ paths:
         required: true
         description: The room name. It consists of 1 to 64 letters, digits or the characters `-_.~`, and can't start
           with a period.
+        schema:
+          type: string
+      - name: X-Masterless-Write-Id
+        in: header
+        required: false
+        description: A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests
+          with the same identifier and content as attempts of one write.
+        schema:
+          type: string
+      - name: X-Masterless-Repeat
+        in: header
+        required: false
+        description: The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after
+          an attempt whose outcome is unknown.
         schema:
           type: string
       responses:

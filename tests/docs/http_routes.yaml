@@ -22,6 +22,8 @@ parameters:
   ready: {in: query, values: ["1"], text: Makes the node return 503 while it is not ready to serve clients.}
   X-Masterless-Context: {in: header, text: "The causal context from an earlier read. The request replaces only the values that this context covers."}
   X-Masterless-Trace: {in: header, values: ["0", "1"], text: "The value 1 requests a trace of the operation for the dashboard. The value 0 excludes the operation from sampling."}
+  X-Masterless-Write-Id: {in: header, text: "A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests with the same identifier and content as attempts of one write."}
+  X-Masterless-Repeat: {in: header, text: "The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after an attempt whose outcome is unknown."}
   If-Match: {in: header, text: "Performs the request only if the key has one of the listed ETags. The value `*` matches any existing value."}
   If-None-Match: {in: header, text: "Performs the request only if the key has none of the listed ETags. The value `*` requires that the key doesn't exist."}
   Content-Encoding: {in: header, text: "The content coding of the body, such as `gzip`. The node stores the body unchanged and returns this header on reads."}
@@ -57,7 +59,7 @@ operations:
     text: >-
       The write replaces the values that its context covers. Without a context, the new value becomes a sibling of
       any existing values. Conditional writes require the `majority` architecture.
-    parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, Content-Encoding, X-Masterless-Trace]
+    parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, Content-Encoding, X-Masterless-Trace, X-Masterless-Write-Id, X-Masterless-Repeat]
     body: {text: "The request body is the value, which can be up to 1 MiB. The node stores its `Content-Type` with it.", media: "*/*"}
     responses: &write_responses
       200: &written
@@ -70,7 +72,7 @@ operations:
     id: deleteKey
     summary: Delete a key.
     text: The request deletes only the values that its context covers. Without a context, it deletes nothing.
-    parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match]
+    parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
     errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, quorum not reached, no master, leaving, unknown]
@@ -78,7 +80,7 @@ operations:
     id: updateKey
     summary: Update a CRDT value.
     text: Concurrent updates merge automatically, so the request needs no context. Counter updates are not idempotent.
-    parameters: [key, type, w, pw, If-Match, If-None-Match]
+    parameters: [key, type, w, pw, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     body:
       text: 'The request body is a JSON object that describes the update, such as `{"add": 5}` for a counter.'
       schema: Update
@@ -95,7 +97,7 @@ operations:
     id: sendToRoom
     summary: Open, call or close a room.
     text: The node forwards the request to the node that runs the room. A `call` waits for the room's reply, and a `cast` doesn't wait.
-    parameters: [room, act, behaviour, keep, again]
+    parameters: [room, act, behaviour, keep, again, X-Masterless-Write-Id, X-Masterless-Repeat]
     body: {text: "The request body is the message, which can be up to 16 KiB. It must be empty for `act=close`.", media: "*/*", optional: true}
     responses:
       200:
@@ -108,7 +110,7 @@ operations:
   DELETE /rooms/NAME:
     id: closeRoom
     summary: Close a room and delete its state.
-    parameters: [room]
+    parameters: [room, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {text: The room was closed., schema: RoomResult, headers: *room_headers}
     errors: [bad room name, bad message, no such room, no rooms, no home, not known, leaving, unknown]
