@@ -1,4 +1,9 @@
-"""A cache for results that are computed from parts of a view."""
+"""A cache for results that are computed from parts of a view.
+
+Successive views share their unchanged parts, so most results stay valid from frame to frame. The
+caches are keyed by identity, because the structs contain dictionaries and can't be hashed, and
+comparing them would cost as much as recomputing.
+"""
 
 from __future__ import annotations
 

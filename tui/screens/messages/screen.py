@@ -1,11 +1,4 @@
-"""The Messages tab, and its true-scale diagram.
-
-The tab shows a sequence diagram by default (`sequence_screen`). The true-scale diagram has a lane
-for each node, a symbol for each step, and a slope for each message from its departure to its
-arrival. Time runs to the right in proportion, except that idle periods are cut out. When the
-diagram is rotated, time runs down with one row for each moment. Selecting a step dims all steps
-that are neither its causes nor its effects.
-"""
+"""The Messages tab. It shows a sequence diagram (`sequence_screen`) or a `true_scale` diagram."""
 
 from __future__ import annotations
 
@@ -48,26 +41,6 @@ from tui.status.stories.story_text import (
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, counted, listed
-
-# --- layout ---------------------------------------------------------------------------------------
-
-
-# --- drawing --------------------------------------------------------------------------------------
-
-# A message with no reported arrival is dotted, and ends in a cross before the receiver's lane.
-# Symbols are drawn over slopes, and slopes over lanes. A zoomed diagram clips slopes at its edges.
-
-
-# --- lanes and axis ------------------------------------------------------------------------------
-
-
-# --- messages ------------------------------------------------------------------------------------
-
-
-# --- steps ---------------------------------------------------------------------------------------
-
-
-# --- the screen -----------------------------------------------------------------------------------
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:

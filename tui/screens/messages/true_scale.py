@@ -1,4 +1,13 @@
-"""PLACEHOLDER"""
+"""The true-scale diagram of a story.
+
+The diagram has a lane for each node, a symbol for each step, and a slope for each message from its
+departure to its arrival. Time runs to the right in proportion, except that idle periods are cut out.
+When the diagram is rotated, time runs down with one row for each moment. Selecting a step dims all
+steps that are neither its causes nor its effects.
+
+A message with no reported arrival is dotted, and ends in a cross before the receiver's lane.
+Symbols are drawn over slopes, and slopes over lanes. A zoomed diagram clips slopes at its edges.
+"""
 
 from __future__ import annotations
 

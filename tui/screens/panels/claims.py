@@ -1,4 +1,7 @@
-"""PLACEHOLDER"""
+"""Measured claims, such as "no acknowledged write lost".
+
+A claim appears once it has been measured, always with its figures, and stays visible if it is violated.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Forecasts with their countdowns, and measured claims.
+"""Forecasts with their countdowns.
 
 A forecast is based on a time that a node reported, such as the deadline of a suspicion, or on the nodes'
-configuration, such as the delay before a dead node leaves the ring. A claim appears as soon as it has been
-measured, always with its figures, and it stays visible when it is violated.
+configuration, such as the delay before a dead node leaves the ring.
 """
 
 from __future__ import annotations
@@ -41,9 +40,6 @@ def profile_of(scene: Scene) -> Config | None:
         if names and known == names[0]:
             return config
     return None
-
-
-# --- Forecasts -----------------------------------------------------------------------------------
 
 
 RECONNECTED: Final = "once reconnected"
@@ -432,6 +428,3 @@ def _evicted(
             event, short = f"{event}, and {rebuilt} on {targets}", f"{event}, and {rebuilt}"
     due = _timed(scene.now, min(item.since for item in gone), at, event)
     return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))
-
-
-# --- Measured claims -----------------------------------------------------------------------------

@@ -1,4 +1,8 @@
-"""PLACEHOLDER"""
+"""Lays out rooms in one lane per node, in ring order.
+
+An instance on a dead node is an orphan until the room runs elsewhere. A room that has just moved
+stays briefly in its old lane, so that the user can follow the move.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""PLACEHOLDER"""
+"""Computes how long each recovery stage took in earlier incidents.
+
+An incident is compared with the last `RUNS_MAX` incidents that had the same kind of fault, on any
+node. Only stages that completed normally count, not those that were skipped, are still open or
+were superseded by the next stage.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Describes incidents: what failed, which peers have detected it, what is pending, and how it
-ended.
+"""The findings about an incident: what failed, its detection, what is pending and how it ended.
 
-The descriptions follow the stages of `cluster.analysis.incident_stages`. Each statement has a long
+The findings follow the stages of `cluster.analysis.incident_stages`. Each statement has a long
 and a short form. "Peers" are the live observers other than the failed node.
 """
 
@@ -645,13 +644,3 @@ def rates_clause(view: ClusterView, now: int) -> Finding | None:
     audited = load is not None and load.audited > 0 and not audit_was_early(view)
     none_lost = load is not None and audited and not load.unreadable
     return statement("client-rates", rate, f"{rate}, none lost" if none_lost else "")
-
-
-# --- one-line summaries for the incident list -------------------------------------------------------
-
-
-# --- stage durations in earlier incidents ---------------------------------------------------------
-#
-# An incident is compared with the last `RUNS_MAX` incidents that had the same kind of fault, on any
-# node. Only stages that completed normally count, not those that were skipped, are still open or
-# were superseded by the next stage.

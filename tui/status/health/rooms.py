@@ -1,4 +1,4 @@
-"""Lays out rooms in one lane per node, and checks that each room runs exactly once.
+"""Checks that each room runs exactly once.
 
 The checks find rooms that run twice, rooms that are quarantined after repeated crashes, rooms that
 no node serves, and rooms that are being restarted after a node failure. Only rooms that might have
@@ -21,12 +21,6 @@ from tui.view.format import Tone, counted, duration, joined
 from tui.view.memo import Memo
 from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import RoomPlace, RoomsRecovery, RoomView
-
-# --- lanes: the rooms of each node, in ring order -------------------------------------------------
-#
-# A room instance counts as running while its node is reporting or is not known to have stopped.
-# An instance on a dead node is an orphan until the room runs elsewhere. A room
-# that has just moved stays briefly in its old lane, so that the user can follow the move.
 
 
 def can_host_rooms(node: NodeView | None, now: int, judged: Agreement) -> bool:

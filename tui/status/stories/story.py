@@ -7,8 +7,6 @@ dead, within a short period. Facts are ordered by their hybrid logical clocks, n
 Two things are inferred, and are labelled so. A message is presumed lost if no node reports its
 arrival within `LATE_US`. A gossip message is presumed to be caused by its sender's latest
 membership change.
-
-The last section describes stories and steps in words.
 """
 
 from __future__ import annotations
@@ -437,7 +435,7 @@ def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[SideMes
     return messages
 
 
-# --- descriptions --------------------------------------------------------------------------------
+# --- the results of a story ----------------------------------------------------------------------
 
 
 def operation_kind(story: Story) -> str:
