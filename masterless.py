@@ -145,7 +145,7 @@ def _import_name(name: str) -> object:
     """Import a name of the public API."""
     if name == "__version__":
         return _import_name("VERSION")
-    if name == "MODULES":  # A name of an earlier release. The error names its replacement.
+    if name == "MODULES":  # A name of an earlier release.
         from cluster.compat.shim import old_name
 
         return old_name("masterless", name, sys._getframe(1))

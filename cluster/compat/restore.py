@@ -5,6 +5,7 @@ argument. The kinds are:
 
 - `value`: a constant. The argument is a Python literal.
 - `object`: the argument is the path of an object that takes the place of the old one.
+- `property`: like `object`, for a property that hides an attribute of each instance.
 - `alias`: a member that reads the attribute in the argument.
 - `field`: an attribute that each instance still has, but that the class no longer declares.
 - `signature`: the argument lists the old parameters, as `signatures.OldSignature` describes.
@@ -13,7 +14,8 @@ argument. The kinds are:
   a replacement.
 - `removed`: using the name raises `errors.RemovedError`. The argument is the path of its successor.
 
-The module of a row needs a row in `old_imports.tsv`. The name `__main__` stands for `python -m module`.
+The module of a row needs a row in `old_imports.tsv`. The name `__main__` stands for `python -m module`,
+and its argument is the module or the function to run.
 
 Classes get their missing members when a program first uses any old name. A method that still exists
 is wrapped only after a program has looked up its class, so other classes run at full speed.
@@ -23,7 +25,7 @@ from __future__ import annotations
 
 import sys
 from ast import literal_eval
-from functools import cache
+from functools import cache, cached_property
 from importlib import import_module
 from inspect import getattr_static
 from pkgutil import resolve_name
@@ -84,6 +86,20 @@ class _RestoredMember:
         raise AttributeError(f"{place} has not been set")
 
 
+class _RestoredProperty(_RestoredMember):
+    """A descriptor for a `property` row. It issues no warning, because current code uses it too."""
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        return self._target.__get__(instance, owner)
+
+    def __set__(self, instance: object, value: object) -> None:
+        self._target.__set__(instance, value)
+
+    @cached_property
+    def _target(self) -> property:
+        return resolve_name(self._row.argument)
+
+
 @cache
 def _add_missing_members() -> None:
     """Add removed methods and attributes back to their classes, for backward compatibility. Classes
@@ -103,6 +119,8 @@ def _add_missing_members() -> None:
                 if row.kind == "alias":
                     alias = ReadAlias(member, row.argument, f"{row.place} is deprecated")
                     add_aliases(vars(module)[name], [alias])
+                elif row.kind == "property":
+                    setattr(cls, member, _RestoredProperty(row))
                 else:
                     setattr(cls, member, _RestoredMember(row))
 
@@ -117,7 +135,8 @@ def _wrap_function(current: Any, row: Row, renames: Renames) -> Any:
         old = signatures.OldSignature(row.argument, renames)
         return signatures.with_old_signature(current, old)
     if row.kind == "wrapper":
-        return resolve_name(row.argument)(current)
+        renamed = isinstance(current, FunctionType) and with_old_keywords(current, renames)
+        return resolve_name(row.argument)(renamed or current)
     handler = row.refuse_call if row.kind == "removed" else resolve_name(row.argument)
     return signatures.overloaded(current, handler)
 
@@ -161,8 +180,6 @@ def _adapt(place: str, current: Any) -> Any:
     if row.kind == "signature":
         old = signatures.OldSignature(row.argument, renames)
         return signatures.record_with_old_signature(current, old)
-    if row.kind == "removed":
-        return signatures.stand_in(current, row.refuse_call)
     return resolve_name(row.argument)(current)
 
 
@@ -204,9 +221,9 @@ def look_up(module: str, name: str) -> Any:
         _add_missing_members()
         deprecated(f"{module}.{name} is deprecated", 3)
         return literal_eval(row.argument) if row.kind == "value" else resolve_name(row.argument)
-    value = _current(module, name)
-    if row is not None and row.kind == "removed" and not isinstance(value, type):
+    if row is not None and row.kind == "removed":
         raise RemovedNameError(place, row.argument)
+    value = _current(module, name)
     if value is _MISSING:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     _add_missing_members()
@@ -234,7 +251,7 @@ def public_names(module: str) -> list[str]:
         old_module, _, name = place.partition(":")
         if old_module == module and "." not in name:
             names.add(name)
-            if row.kind == "removed" and not isinstance(_current(module, name), type):
+            if row.kind == "removed":
                 names.remove(name)
     return sorted(name for name in names if not name.startswith("_"))
 
@@ -246,6 +263,6 @@ def run_main(module: str) -> None:
     row = ROWS.get(f"{module}:__main__")
     if row is None:
         return  # the module did nothing when it was run
-    if row.kind == "removed":
-        raise SystemExit(str(RemovedNameError(module, row.argument)))
+    if ":" in row.argument:
+        raise SystemExit(resolve_name(row.argument)())
     run_module(row.argument, run_name="__main__", alter_sys=True)

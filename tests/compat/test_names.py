@@ -37,7 +37,7 @@ def test_tables_refer_to_names_that_exist() -> None:
     for module in MOVED:
         _, names = MOVED.get(module) or ("", {})
         targets += [":".join(target) for target in names.values()]
-    with_path = ("object", "overload", "wrapper", "removed")
+    with_path = ("object", "property", "overload", "wrapper", "removed")
     targets += [row.argument for row in ROWS.values() if row.kind in with_path]
     for target in targets:
         resolve_name(target)

@@ -6,12 +6,16 @@ Each directory beside this file is named after a release, and holds files that w
 from __future__ import annotations
 
 import json
+import os
 import re
+import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.compat.support import (
+    HERE,
+    ROOT,
     each_release_with,
     json_keys,
     masterless,
@@ -53,6 +57,16 @@ def test_program_reads_a_recording_of_redis(release: Path) -> None:
 @pytest.mark.parametrize("program", ["program_simulator.py", "program_arguments.py"])
 def test_program_runs(release: Path, program: str) -> None:
     run_python(release / program)
+
+
+@pytest.mark.parametrize(
+    "program", sorted(HERE.glob("*/restored_*.py")), ids=lambda path: path.stem
+)
+def test_program_prints_what_it_printed_on_its_release(program: Path) -> None:
+    if program.stem == "restored_beam" and not shutil.which("erl"):
+        pytest.skip("NOT TESTED: Erlang is not installed")
+    output = run_python(program, env={"PYTHONPATH": f"{ROOT}{os.pathsep}{program.parent}"})
+    assert output == program.with_suffix(".out").read_text("utf-8")
 
 
 @pytest.mark.parametrize(

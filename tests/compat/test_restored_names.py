@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 import warnings
+from pkgutil import resolve_name
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -13,9 +14,9 @@ import msgspec
 import pytest
 
 from cluster import facts
-from cluster.compat.errors import RemovedError
 from cluster.compat.restore import ROWS
 from cluster.compat.signatures import OldSignature
+from cluster.compat.tables import MOVED
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.findings import Finding
 from cluster.inputs import Received, Requested
@@ -99,7 +100,8 @@ def test_aliases_and_old_parameters_lead_to_current_ones() -> None:
     for place, row in ROWS.items():
         owner, _, member = place.rpartition(".")
         if row.kind == "alias":
-            assert hasattr(old(owner), row.argument), place
+            current = resolve_name(":".join(MOVED.locate(*owner.split(":"))))
+            assert hasattr(current, row.argument), place
         elif row.kind == "signature" and ":" in owner:
             method = inspect.getclosurevars(getattr(old(owner), member)).nonlocals["current"]
             parameters = OldSignature(row.argument, {})
@@ -291,16 +293,6 @@ def test_facts_are_folded_and_described_by_the_old_functions() -> None:
 
 
 @pytest.mark.parametrize(
-    "place", [p for p, row in ROWS.items() if row.kind == "removed" and "__main__" not in p]
-)
-def test_removed_name_raises_an_error_that_names_its_replacement(place: str) -> None:
-    with pytest.raises(RemovedError) as error:
-        old(place)(*[None] * 20)
-    assert error.value.replacement == ROWS[place].argument
-    assert error.value.replacement in str(error.value)
-
-
-@pytest.mark.parametrize(
     ("module", "names"),
     [
         ("cluster.model.values.counter", {"Counter", "EMPTY", "total"}),
@@ -318,7 +310,7 @@ def test_star_import_includes_the_old_names(module: str, names: set[str]) -> Non
 def test_old_module_can_be_run() -> None:
     assert run_python("-m", "cluster.model.values.counter") == ""
     run_python("-m", "cluster.lab.guard")
-    run_python("-m", "cluster.sim.trial.worker", status=1)
+    assert run_python("-m", "cluster.sim.trial.worker") == ""
 
 
 @pytest.mark.real

@@ -2,11 +2,61 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from pkgutil import resolve_name
-from typing import Any
+from typing import Any, Self
+
+from tui.engines import registry
+from tui.engines.poll import EVERY_S
+from tui.sources.polled import Hear
 
 
 def queue_of(process: object) -> Any:
     call = resolve_name("tui.engines.erlang.calls:RemoteCall")
     atom = resolve_name("tui.engines.erlang.dist.terms:Atom")
     return call("erlang", "process_info", (process, atom("message_queue_len")))
+
+
+class Engine(registry.Engine):
+    """An entry of `ENGINES` in release 04459d9. It has a function that creates the adapter, where a
+    current entry has the name of a module.
+    """
+
+    scheme: str = ""
+    open: Any = None
+    every_s: float = EVERY_S
+
+    def __new__(
+        cls,
+        scheme: str,
+        form: str,
+        open: Callable[[str, Hear], Any],  # noqa: A002
+        every_s: float = EVERY_S,
+    ) -> Self:
+        entry = super().__new__(cls, __name__, form)
+        entry.scheme, entry.open, entry.every_s = scheme, open, every_s
+        return entry
+
+
+class _PacedAdapter:
+    """An adapter of release 04459d9, with the polling interval of its entry in `ENGINES`."""
+
+    def __init__(self, adapter: object, every_s: float) -> None:
+        self._adapter, self.every_s = adapter, every_s
+
+    trouble = property(lambda self: self._adapter.trouble)
+    look = property(lambda self: self._adapter.look)
+    close = property(lambda self: self._adapter.close)
+
+
+def open_engine(scheme: str, rest: str, hear: Hear) -> _PacedAdapter:
+    """Create the adapter for an `Engine`. This module is the `adapter` of every such entry."""
+    entry: Any = registry.ENGINES[scheme]
+    return _PacedAdapter(entry.open(rest, hear), entry.every_s)
+
+
+# The fields of `Engine`, for the built-in entries of `ENGINES`.
+scheme = property(lambda entry: next(k for k, each in registry.ENGINES.items() if each is entry))
+opener = property(lambda entry: partial(resolve_name(f"{entry.adapter}:open_engine"), entry.scheme))
+every_s = property(lambda entry: 0.1 if "redis" in (entry.scheme, entry.same_as) else EVERY_S)

@@ -93,6 +93,15 @@ def attend_rooms(self: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> Non
         self.member_changed(fact, payload.claim, nodes, fact.at)
 
 
+def attend(self: ViewDraft, fact: Fact) -> None:
+    """Update the masters, broadcasts and rooms of a draft. `record_if_new` updates its trace."""
+    self.last_seen.flush()
+    self.masters = attend_masters(self.masters, fact, self.nodes)
+    if isinstance(fact.payload, facts.TopicPublished | facts.TopicDelivered):
+        self.on_topic_event(fact, fact.payload)
+    attend_rooms(self.rooms, fact, self.nodes)
+
+
 def take_broadcast(current: Callable[..., Any]) -> Callable[..., Any]:
     def take(known: object, fact: Fact) -> Any:
         concerned = isinstance(fact.payload, facts.TopicPublished | facts.TopicDelivered)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from msgspec.structs import replace
@@ -12,7 +13,10 @@ from cluster.config import ArchitectureConfig
 from cluster.facts import Fact
 from cluster.lab.quiz_load import LoadHistory
 from cluster.membership.members import NOBODY, NodeId
+from cluster.sim.clients import values_of
+from cluster.store.crdt import typed
 from cluster.store.ring import fixed_master
+from cluster.store.versions import Versions
 
 
 def began(
@@ -53,7 +57,18 @@ def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
 
 
 def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperation, ...]:
+    for op in history.operations.values():  # A program that edits an `Op` doesn't set this field.
+        op.again = op.changes and op.outcome == "ok" and op.unsure > 1
     return tuple(op for op in operations(history) if typed_too or not history.updates(op.key))
+
+
+def final_of(read: Iterable[tuple[bytes, Versions]]) -> dict[str, tuple[str, ...]]:
+    return {text_of(key): values_of(versions) for key, versions in read}
+
+
+def totals_of(read: Iterable[tuple[bytes, Versions]]) -> dict[str, int]:
+    values = {text_of(key): typed(versions) for key, versions in read}
+    return {key: found[1] for key, found in values.items() if found and isinstance(found[1], int)}
 
 
 class Thrones:

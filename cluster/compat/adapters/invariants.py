@@ -6,6 +6,9 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
+from msgspec.structs import replace
+
+from cluster.compat.adapters.operations import record_of
 from cluster.membership.members import NodeId
 from cluster.sim import invariants
 from cluster.sim.clients import KeyLog
@@ -27,7 +30,30 @@ def _inputs(
     )
 
 
-class Answers(invariants.AnswerInvariant):
+def _of_trial(kind: type) -> property:
+    return property(lambda trial: next(each for each in trial.invariants if isinstance(each, kind)))
+
+
+# The attributes in which a trial kept its invariants.
+answers, queues = _of_trial(invariants.AnswerInvariant), _of_trial(invariants.QueueInvariant)
+dots, deletions = _of_trial(invariants.DotInvariant), _of_trial(invariants.DeletionInvariant)
+words, incidents = _of_trial(invariants.FactInvariant), _of_trial(invariants.IncidentInvariant)
+exact, outcome = _of_trial(invariants.TypedValueInvariant), _of_trial(invariants.SurvivalInvariant)
+judged, readable = _of_trial(invariants.HistoryInvariant), _of_trial(invariants.OwnerInvariant)
+
+
+class _Listener(invariants.Invariant):
+    """An invariant that also accepts an `Op` wherever it receives a response."""
+
+    def wrote(self, op: Any, response: Any) -> None:
+        record_of(op).after = response.context
+        super().wrote(record_of(op), response)
+
+    def was_told(self, op: Any, response: Any) -> None:
+        super().was_told(record_of(op), response)
+
+
+class Answers(_Listener, invariants.AnswerInvariant):
     def __init__(self, world: World, write_quorum: int, lost_since: LostSince) -> None:
         super().__init__(_inputs(world, None, write_quorum, lost_since))
 
@@ -65,7 +91,7 @@ class Dots(invariants.DotInvariant):
     store = invariants.DotInvariant.on_persist
 
 
-class _OnHistory(invariants.Invariant):
+class _OnHistory(_Listener):
     def __init__(self, history: KeyLog, write_quorum: int, lost_since: LostSince) -> None:
         super().__init__(_inputs(None, history, write_quorum, lost_since))
 
@@ -99,9 +125,9 @@ class Incidents(invariants.IncidentInvariant):
             raise invariants.InvariantBrokenError("incidents", problem)
 
 
-class Readable(invariants.OwnerInvariant):
+class Readable(_Listener, invariants.OwnerInvariant):
     def __init__(self, world: World, history: KeyLog) -> None:
-        super().__init__(_inputs(world, history))
+        super().__init__(replace(_inputs(world, history), gentle=True))
 
     hear = invariants.OwnerInvariant.on_fact
 

@@ -1,16 +1,21 @@
-"""Old interfaces of the simulator, its clients and its worker processes."""
+"""Old interfaces of the simulator and its clients."""
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from inspect import signature
+from random import Random
 from typing import Any
 
-from cluster.compat.errors import RemovedCallError
-from cluster.compat.signatures import accepts
-from cluster.config import Config
-from cluster.sim.clients import MixedClients
+from cluster.compat.adapters.operations import record_of, views
+from cluster.compat.signatures import accepts, stand_in
+from cluster.config import MS, Config
+from cluster.effects import Response
+from cluster.inputs import Request
+from cluster.messages import Refusal, WriteResponse
+from cluster.sim.clients import KeyLog, MixedClients
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.invariants import SimConfig
 from cluster.sim.simulator import PacketWatcher, World
 
 
@@ -25,13 +30,26 @@ class Overheard(World):
     say = World.send_as
 
 
+class _Listener:
+    """Passes each response to an old listener, with an `Op` in place of the current record."""
+
+    def __init__(self, log: KeyLog, listener: Any) -> None:
+        self._log, self._listener = log, listener
+
+    def wrote(self, op: Any, response: Any) -> None:
+        self._listener.wrote(*views(self._log, [op]), response)
+
+    def was_told(self, op: Any, response: Any) -> None:
+        self._listener.was_told(*views(self._log, [op]), response)
+
+
 class Clients(MixedClients):
     def __init__(self, world: World, options: Any, nodes: list[str], listeners: list[Any]) -> None:
         super().__init__(world, options, nodes)
-        self.listeners = listeners
+        self.listeners = [_Listener(self.history, listener) for listener in listeners]
 
     def send_request(self, name: str, op: Any, request: Any, then: Any) -> None:  # pyrefly: ignore
-        super().send_request(name, op, request, then)
+        super().send_request(name, record_of(op), request, lambda _record: then(op))
 
 
 def ask_room(current: Callable[..., None]) -> Callable[..., None]:
@@ -50,20 +68,64 @@ def agreed(self: Any) -> bool:
     return self._cluster.agreed()
 
 
-def give_next(self: Any, queue: deque[Any], busy: dict[Any, Any]) -> None:
-    if queue:
-        busy[self] = queue.popleft()
-        self.send(busy[self])
+def aftermath(current: Any) -> Any:
+    """Wrap `LivenessPhase` so that it takes a trial, or an object with the old parts of a trial."""
+
+    def create(stage: Any, bounds: SimConfig) -> Any:
+        old_names = ("answers", "outcome", "exact", "judged", "incidents")
+        invariants = getattr(stage, "invariants", None) or [getattr(stage, n) for n in old_names]
+        cluster = SimulatedCluster(stage.world, stage.hand.expected)
+        return current(cluster, stage.hand, stage.clients, stage.rooms, invariants, bounds)
+
+    return stand_in(current, create)
 
 
-def serve(current: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap `serve` so that it raises `RemovedCallError` if it is called with its old arguments. The
-    old version read JSON lines from standard input.
+class Errand:
+    """One request, which is tried on up to four random nodes.
+
+    `then` is called once. It receives the response, or None, and whether the outcome is certain.
     """
 
-    def wrapper(*args: Any, **kwargs: Any) -> Any:
-        if "order" in kwargs or (args and not isinstance(args[0], str)):
-            raise RemovedCallError("cluster.sim.workers:serve", "cluster.sim.workers:WorkerProcess")
-        return current(*args, **kwargs)
+    def __init__(
+        self,
+        world: World,
+        nodes: list[str],
+        rng: Random,
+        request: Request,
+        then: Callable[[Response | None, bool], None],
+    ) -> None:
+        self._world, self._nodes, self._rng = world, nodes, rng
+        self._request, self._then = request, then
+        self._tries = 0
+        self._is_certain, self._is_over = True, False
 
-    return wrapper
+    def go(self) -> None:
+        """Start the next attempt."""
+        if self._tries >= 4:
+            self._finish(None)
+            return
+        self._tries += 1
+        attempt, name = self._tries, self._rng.choice(self._nodes)
+        if self._world.host(name).node is None:
+            self._world.after(MS, self.go)
+            return
+
+        def on_response(response: Response | None) -> None:
+            if self._is_over or self._tries != attempt:
+                return
+            if isinstance(response, Refusal):
+                self._world.after(20 * MS, self.go)
+            elif response is None:
+                self._is_certain = False
+                self.go()
+            else:
+                self._finish(response)
+
+        self._world.after(1_500 * MS, lambda: on_response(None))
+        self._world.ask(name, self._request, on_response)
+
+    def _finish(self, response: Response | None) -> None:
+        if not self._is_over:
+            self._is_over = True
+            is_unknown = isinstance(response, WriteResponse) and response.outcome != "ok"
+            self._then(response, self._is_certain and not is_unknown)

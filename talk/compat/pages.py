@@ -1,14 +1,10 @@
-"""Old interfaces of `talk`, built on the current ones. Only the tables of `cluster.compat` refer to them."""
+"""Old interfaces of the deck parser and of the web pages of the talk."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
 from difflib import get_close_matches
-
-from msgspec import Struct
-
-from cluster.experiments.pairs.model import PairRecord
 
 viewer_count = property(lambda site: len(site.pages))
 
@@ -23,14 +19,6 @@ def instead(word: str, known: Iterable[str], *, most: int = 40) -> str:
     if near := get_close_matches(word, names, n=1, cutoff=0.6):
         return f"did you mean {near[0]}?"
     return "talk --words lists them" if len(names) > most else f"write one of: {', '.join(names)}"
-
-
-class PairProgress(Struct, frozen=True, omit_defaults=True):
-    """A progress message, result or error from an experiment worker."""
-
-    said: str = ""
-    played: PairRecord | None = None
-    trouble: str = ""
 
 
 class HallViewer:
