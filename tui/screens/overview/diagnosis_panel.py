@@ -25,7 +25,7 @@ from tui.status.health.checks import MEMBER_STATES
 from tui.status.health.findings import findings
 from tui.status.state.agreement import agreement
 from tui.status.state.observed import skipped_text
-from tui.status.state.system import engine_info, reports
+from tui.status.state.system import engine_info
 from tui.status.text.external_systems import remedies
 from tui.view.format import capitalized, counted, cut_name, short_names
 from tui.view.text_width import text_width
@@ -39,13 +39,6 @@ class _Row(NamedTuple):
     target: HitTarget
     continues: bool = False
     """Whether the row continues the paragraph of the previous row."""
-
-
-def needs_diagnosis(scene: Scene) -> bool:
-    """Return whether to show the Diagnosis panel instead of the Messages panel."""
-    if not reports(scene.view, "messages"):
-        return True
-    return not scene.own and any(f.alarm and f.next_step for f in findings(scene.view, scene.now))
 
 
 def _alarms(scene: Scene) -> list[Finding]:

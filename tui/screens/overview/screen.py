@@ -23,14 +23,14 @@ from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.diagnosis_panel import (
     diagnosis_rows,
-    needs_diagnosis,
     paint_diagnosis_panel,
 )
 from tui.screens.overview.membership_panel import membership_rows, paint_membership_panel
 from tui.screens.panels.ownership import paint_ownership_panel
 from tui.screens.recovery.panel import paint_recovery_panel
-from tui.status.health.alarms import alarms
+from tui.status.health.findings import assess
 from tui.status.state.coverage import common_ring
+from tui.status.state.system import reports
 
 PanelPainter = Callable[[Frame, Scene, Box], None]
 
@@ -79,9 +79,12 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
     most = max(_MEMBERSHIP_MIN_ROWS, min(column.height - others, column.height * 2 // 5))
     membership, rest = column.split_top(min(membership_rows(scene, column.width), most))
     panels: list[tuple[PanelPainter, Box]] = [(paint_membership_panel, membership)]
-    paint_second = paint_diagnosis_panel if needs_diagnosis(scene) else paint_messages_panel
+    alarms = assess(scene.view, scene.now).alarms
     if scene.view.observed.links:
-        return panels + _arrange_links(scene, rest, roomy=roomy)
+        return panels + _arrange_links(scene, rest, roomy=roomy, has_alarms=bool(alarms))
+    has_advice = not scene.own and any(alarm.next_step for alarm in alarms)
+    shows_messages = reports(scene.view, "messages") and not has_advice
+    paint_second = paint_messages_panel if shows_messages else paint_diagnosis_panel
     if not roomy:
         return [*panels, (paint_second, rest)]
     large = rest.height >= _MESSAGES_LARGE_ROWS + _EVENTS_ROWS
@@ -95,14 +98,16 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
     return [*panels, (paint_events_panel, rest)]
 
 
-def _arrange_links(scene: Scene, box: Box, *, roomy: bool) -> list[tuple[PanelPainter, Box]]:
+def _arrange_links(
+    scene: Scene, box: Box, *, roomy: bool, has_alarms: bool
+) -> list[tuple[PanelPainter, Box]]:
     """Lay out the panels below the Membership panel, for an external system that reports its
     traffic.
 
     If there is a problem or a skipped check, the diagnosis panel takes precedence over the other
     panels.
     """
-    needs_room = bool(scene.view.observed.skipped_checks or alarms(scene.view, scene.now))
+    needs_room = has_alarms or bool(scene.view.observed.skipped_checks)
     if not roomy:
         return [(paint_diagnosis_panel if needs_room else paint_links_panel, box)]
     most = box.height * 2 // 5 if needs_room else box.height - _EVENTS_ROWS

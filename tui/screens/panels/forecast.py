@@ -15,7 +15,7 @@ from cluster.analysis.incident_stages import StageName
 from cluster.config import PROFILES, Config
 from cluster.membership.members import MemberState, NodeId, natural_order
 from tui.scene import Scene
-from tui.status.health.secrets import find_secret_mismatch
+from tui.status.health.findings import assess
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import (
     common_ring,
@@ -131,7 +131,7 @@ def _forecasts(scene: Scene) -> list[Due]:
         ]
     elif judged.sides and architecture_of(view) == "masterless":
         both = "both" if len(judged.sides) == 2 else "all"
-        condition = SAME_SECRET if find_secret_mismatch(view, judged, now) else RECONNECTED
+        condition = SAME_SECRET if assess(view, now).alarm("secrets-differ") else RECONNECTED
         due.append((now + _UNSCHEDULED_US, Due(condition, f"{both} sides exchange their writes")))
     filling: dict[tuple[str, bool], list[NodeView]] = {}
     """The nodes that are receiving partitions, by what they wait for and whether their disks reject

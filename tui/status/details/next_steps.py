@@ -8,9 +8,8 @@ from msgspec.structs import replace
 
 from cluster.findings import Finding
 from tui.status.health.alarms import alarms
-from tui.status.health.checks import lost_disks, nodes_with_failing_api
+from tui.status.health.findings import assess
 from tui.status.health.statements import long_text
-from tui.status.state.agreement import agreement
 from tui.status.state.legacy_findings import is_legacy
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import describe, headline
@@ -52,11 +51,12 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     instead.
     """
     if engine_info(view) is None:
-        if failing := nodes_with_failing_api(view, agreement(view, now)):
+        assessment = assess(view, now)
+        if (alarm := assessment.alarm("http-fails")) and (failing := alarm.nodes):
             endpoints = "its HTTP API" if len(failing) == 1 else "their HTTP APIs"
             restart = f"restart {joined(failing)}"
             return _action_texts([f"{restart}, or restore access to {endpoints}", restart])
-        return _action_texts([NOT_MOUNTED]) if lost_disks(view, now) else []
+        return _action_texts([NOT_MOUNTED]) if assessment.alarm("new-disks") else []
     outlooks = [f"{finding.outlook}." for finding in view.troubles if finding.outlook][:1]
     problems = [finding for finding in view.troubles if finding.alarm] or alarms(view, now)
     if finding := next((each for each in problems if each.next_step or is_legacy(each)), None):

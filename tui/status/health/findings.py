@@ -64,6 +64,15 @@ class Assessment(Struct, frozen=True):
     gone: tuple[NodeId, ...]
     """The absent nodes, which every verdict must name."""
 
+    @property
+    def alarms(self) -> tuple[Finding, ...]:
+        """The findings that need an operator's action, the worst first."""
+        return tuple(finding for finding in self.findings if finding.alarm)
+
+    def alarm(self, subcode: str) -> Finding | None:
+        """Return the worst alarm with this subcode, or None if there is none."""
+        return next((finding for finding in self.alarms if finding.subcode == subcode), None)
+
 
 class _Draft(NamedTuple):
     tone: Tone

@@ -1,0 +1,56 @@
+"""Screens choose their panels from one health assessment, and run no health check themselves."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from types import FrameType
+
+import pytest
+from msgspec.structs import replace
+
+from tests.tui.observed_cluster import D, ObservedCluster
+from tests.tui.story import DEAD, KILLED, QUIET, SECOND, scene_at, split_story
+from tui.scene import Scene
+from tui.screens.registry import PAINTERS, paint_screen
+from tui.status.health.checks import lost_disks, nodes_with_failing_api, run_checks
+from tui.status.health.findings import assess
+from tui.status.health.secrets import find_secret_mismatch
+
+CHECKS = (run_checks, lost_disks, nodes_with_failing_api, find_secret_mismatch)
+
+
+def scene_of(situation: str) -> Scene:
+    if situation == "split":
+        return scene_at(KILLED + 5 * SECOND, split_story)
+    if situation == "external":
+        cluster = ObservedCluster()
+        cluster.poll(2)
+        cluster.down = {D}
+        cluster.poll(2)
+        return cluster.scene()
+    return scene_at(DEAD if situation == "dead" else QUIET)
+
+
+@pytest.mark.parametrize("situation", ["healthy", "dead", "split", "external"])
+def test_no_screen_runs_a_check_after_the_assessment(situation: str) -> None:
+    scene = scene_of(situation)
+    scene = replace(scene, view=replace(scene.view))  # A copy has no cached assessment.
+    codes, calls = {check.__code__ for check in CHECKS}, Counter[str]()
+
+    def count(frame: FrameType, _event: str, _argument: object) -> None:
+        if frame.f_code in codes:
+            calls[frame.f_code.co_name] += 1
+
+    previous = sys.gettrace()
+    sys.settrace(count)
+    try:
+        assess(scene.view, scene.now)
+        assert calls["run_checks"] == 1
+        calls.clear()
+        for screen in PAINTERS:
+            for size in ((80, 24), (120, 36)):
+                paint_screen(screen, scene, *size)
+    finally:
+        sys.settrace(previous)
+    assert not calls
