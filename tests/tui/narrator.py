@@ -62,7 +62,7 @@ N4: Final = NodeId("n4")
 
 
 def names(count: int) -> list[NodeId]:
-    """n1 ... n<count>."""
+    """Return the node names n1 to n<count>."""
     return [NodeId(f"n{i}") for i in range(1, count + 1)]
 
 
@@ -70,7 +70,7 @@ class Teller:
     """Generates consistent facts, and stores them in `facts`."""
 
     succeeding = True
-    """Whether the workload's answers succeed."""
+    """Whether the workload's operations succeed."""
 
     def __init__(self, nodes: int = 5) -> None:
         self.names = names(nodes)
@@ -99,7 +99,7 @@ class Teller:
         self._seq: dict[tuple[NodeId, int], int] = {}
         self._number: dict[NodeId, int] = {}
 
-    # --- envelope -------------------------------------------------------------------------------
+    # --- fact metadata ---------------------------------------------------------------------------
 
     def say(
         self, node: NodeId, at: int, payload: Payload, causes: tuple[FactId, ...] = ()
@@ -112,7 +112,7 @@ class Teller:
         return FactId(node, epoch, seq)
 
     def sorted(self) -> tuple[Fact, ...]:
-        """All facts by time, numbered in that order as their nodes would have."""
+        """Return all facts in time order, with consecutive sequence numbers for each node."""
         ordered = sorted(self.facts, key=lambda fact: fact.at)
         seq: dict[tuple[NodeId, int], int] = {}
         renamed: dict[FactId, FactId] = {}
@@ -125,7 +125,7 @@ class Teller:
         )
 
     def claim(self, name: NodeId, state: MemberState, accuser: NodeId | str = "") -> Claim:
-        """Return a claim about the current epoch of a node."""
+        """Return a membership claim about a node's current process."""
         port = 7400 + int(name[1:])
         return Claim(
             name,
@@ -138,12 +138,12 @@ class Teller:
         )
 
     def ring(self, node: NodeId) -> RingTable:
-        """The ring a node derives from its beliefs."""
+        """Return the ring that a node derives from its member list."""
         members = [n for n, c in self.beliefs[node].items() if c.on_ring]
         everybody = (*members, node)
         return table(everybody) if self.architecture == "masterless" else whole(everybody)
 
-    # --- lives ----------------------------------------------------------------------------------
+    # --- process starts and exits ----------------------------------------------------------------
 
     def start(self, name: NodeId, at: int) -> None:
         """Start a node."""
@@ -185,7 +185,7 @@ class Teller:
         self.down.add(name)
         self.deaf[name] = at
 
-    # --- beliefs --------------------------------------------------------------------------------
+    # --- membership views ------------------------------------------------------------------------
 
     def believe(
         self, node: NodeId, at: int, claim: Claim, via: Via = "gossip", teller: NodeId | str = ""
@@ -229,7 +229,7 @@ class Teller:
                 NodeId(node), at + delay * MS, claim, via if teller else own, teller or node
             )
 
-    # --- depths ---------------------------------------------------------------------------------
+    # --- hints and key counts --------------------------------------------------------------------
 
     def keep_hints(self, node: NodeId, target: NodeId, at: int, more: int) -> None:
         """Store hints for an unreachable replica."""
@@ -242,7 +242,7 @@ class Teller:
         self.hints[node][target] = depth + more
 
     def give_back(self, node: NodeId, target: NodeId, at: int, some: int) -> None:
-        """Hints delivered."""
+        """Deliver up to `some` of the hints that `node` stores for `target`."""
         depth = self.hints[node].get(target, 0)
         given = min(some, depth)
         if given:
@@ -255,17 +255,17 @@ class Teller:
         return tuple(HintCount(t, c, self.oldest[node, t]) for t, c in sorted(held) if c)
 
     def keys(self, node: NodeId, at: int) -> int:
-        """How many keys a node holds."""
+        """Return the number of keys that a node stores."""
         owned = sum(1 for owners in self.ring(node).owners if self._index(node) in owners)
         return self.acknowledged * owned // 64
 
     def _index(self, node: NodeId) -> int:
         return self.ring(node).members.index(node)
 
-    # --- periodic facts -------------------------------------------------------------------------
+    # --- periodic facts --------------------------------------------------------------------------
 
     def beat(self, since: int, until: int) -> None:
-        """Pulses, messages and the workload's counts between two moments."""
+        """Add the periodic reports, messages and workload counts between two times."""
         period = 250 * MS
         for at in range(since, until, period):
             for index, node in enumerate(self.names):
@@ -277,7 +277,7 @@ class Teller:
                 self._count(at + 3 * MS)
 
     def pulse(self, node: NodeId, at: int, period: int) -> None:
-        """One pulse."""
+        """Add one periodic report of a node's metrics."""
         up = len(self.names) - len(self.down)
         waiting = bool(self.down) and not self._settled(at)
         puts = round(self.load / up * period / SECOND + self.random.random() - 0.5)
@@ -354,7 +354,7 @@ class Teller:
             self.say(to, at + took, arrived, (sent,))
 
     def _count(self, at: int) -> None:
-        """The workload's totals."""
+        """Add a report of the workload's operation counts."""
         tried = round(self.load / 2)
         made = tried if self.succeeding else 0
         self.acknowledged += made
@@ -373,7 +373,7 @@ class Teller:
 
 
 def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
-    """Durations of which all but the slowest one are about the same."""
+    """Return a latency histogram with one slow request and otherwise equal durations."""
     return {bucket_of(most_us): count - 1, bucket_of(last_us): 1} if count > 1 else {}
 
 

@@ -17,7 +17,7 @@ GOLDEN = Path(__file__).parent / "golden"
 
 
 def assert_golden(name: str, frame: Frame) -> None:
-    """The frame's text is what the file says, and every role it uses has a colour."""
+    """Assert that the frame's text matches the golden file, and that each of its roles has a colour."""
     path = GOLDEN / f"{name}.txt"
     text = "\n".join(frame.lines()) + "\n"
     if os.environ.get("UPDATE_GOLDEN"):
@@ -51,6 +51,6 @@ def assert_golden_chrome(name: str, *frames: Frame) -> None:
 
 
 def assert_known_roles(frame: Frame) -> None:
-    """No painter names a role that the theme does not know."""
+    """Assert that the theme defines every colour role in the frame."""
     used = {ink_at(index) for row in frame.inks for index in row}
     assert all(is_known_role(ink.fg) and (not ink.bg or is_known_role(ink.bg)) for ink in used)

@@ -36,7 +36,7 @@ from tests.tui.narrator import ALIVE, DEAD_STATE, MS, N4, SECOND, SUSPECT, Telle
 from tests.tui.story import KILLED, fall, mourn, opening, scene_at, view_at
 from tui.view.model import LAB
 
-__all__ = ["scene_at", "view_at"]  # and everything below
+__all__ = ["scene_at", "view_at"]  # Re-exported for the tests that import this module.
 
 OPENED: Final = KILLED - 20 * SECOND
 CALM: Final = KILLED - 5 * SECOND
@@ -48,7 +48,7 @@ HEALED: Final = KILLED + 8 * SECOND
 
 
 class Landlord(Teller):
-    """A teller whose nodes run rooms."""
+    """A scripted cluster whose nodes run rooms."""
 
     def __init__(self, nodes: int = 5) -> None:
         super().__init__(nodes)
@@ -63,7 +63,7 @@ class Landlord(Teller):
         return there[0] if there else next(n for n in self.names if n not in without)
 
     def run(self, room: str, node: NodeId, at: int, why: StartReason, took: int = 3 * MS) -> Token:
-        """A node claims a name and serves it."""
+        """Register a room's name on a node, and start the room there."""
         over = self.rooms[room][1] if room in self.rooms else NO_TOKEN
         token = Token(over.number + 1, node, self.epoch[node])
         size = self.sizes.setdefault(room, 180 + 37 * (len(self.sizes) % 11))
@@ -74,13 +74,13 @@ class Landlord(Teller):
         return token
 
     def open(self, count: int, at: int, each: int = 5 * MS) -> None:
-        """Rooms room-1 ... room-<count>, each at its home."""
+        """Start room-1 to room-<count>, each on the first owner of its partition."""
         for number in range(1, count + 1):
             room = f"room-{number}"
             self.run(room, self.home(room), at + number * each, "opened")
 
     def held_by(self, node: NodeId) -> list[str]:
-        """Rooms that run at a node."""
+        """Return the rooms that run on a node."""
         return [room for room, (where, _) in self.rooms.items() if where == node]
 
     def hand(self, room: str, to: NodeId, at: int, lost: int = 4 * MS) -> None:
@@ -99,14 +99,14 @@ class Landlord(Teller):
         self.run(room, node, at + 2 * MS, "crashed", 1 * MS)
 
     def rehome(self, node: NodeId, since: int, until: int) -> None:
-        """The rooms of a dead node start elsewhere, evenly from `since` to `until`."""
+        """Restart a dead node's rooms on other nodes, at even intervals from `since` to `until`."""
         orphans = self.held_by(node)
         for index, room in enumerate(orphans):
             at = since + (until - since) * index // max(1, len(orphans) - 1)
             self.run(room, self.home(room, (node,)), at, "died", 60 * MS)
 
     def pulse(self, node: NodeId, at: int, period: int) -> None:
-        """One pulse, with the rooms' tally."""
+        """Add a periodic report that includes the node's room counters."""
         super().pulse(node, at, period)
         told = self.facts[-1]
         assert isinstance(told.payload, PulseReported)
@@ -148,7 +148,7 @@ def _fallen(count: int) -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def fallen() -> tuple[Fact, ...]:
-    """Forty rooms; n4 is killed, and its rooms find a new home."""
+    """Return a story with forty rooms, in which n4 is killed and its rooms restart elsewhere."""
     return _fallen(40)
 
 
@@ -160,7 +160,7 @@ def thousand() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def drained() -> tuple[Fact, ...]:
-    """Forty rooms; n4 hands all of its own to the others, and then crashes are seen at n1."""
+    """Return a story with forty rooms, in which n4 hands off its rooms and rooms on n1 crash."""
     teller = settled(40)
     for index, room in enumerate(teller.held_by(N4)):
         teller.hand(room, teller.home(room, (N4,)), KILLED + index * 25 * MS, (6 + index) * MS)
@@ -178,9 +178,9 @@ def drained() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def twins() -> tuple[Fact, ...]:
-    """A split: n1 and n2 start the rooms of the others and keep theirs, and so do the others.
+    """Return a story of a network split, in which both sides run every room.
 
-    After the heal, the higher token of each wins.
+    After the heal, the instance with the higher fencing token remains.
     """
     teller = settled(40)
     left, right = tuple(teller.names[:2]), tuple(teller.names[2:])

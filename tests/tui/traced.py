@@ -51,7 +51,7 @@ def view() -> tuple[ClusterView, int]:
 
 
 def operations(index: TraceIndex, now: int) -> list[Story]:
-    """Oldest first."""
+    """Return the traces of the operations, oldest first."""
     found = [f for f in story_roots(index, now) if isinstance(f.payload, OperationStarted)]
     return [build_story(index, fact, now) for fact in reversed(found)]
 
@@ -66,7 +66,7 @@ def text(frame: Frame) -> str:
 
 
 def put(number: int) -> Scene:
-    """Return a scene that holds one of the operations."""
+    """Return a scene in which one of the operations is pinned."""
     seen, now = view()
     found = operations(TraceIndex(seen.trace), now)
     return Scene(seen, now, own=True, look=StorySelection(found[number]))

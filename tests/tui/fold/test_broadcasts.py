@@ -20,7 +20,7 @@ N1, N2, N3, N4 = map(NodeId, ("n1", "n2", "n3", "n4"))
 
 
 class Telling:
-    """Facts of several nodes, numbered as each of them would."""
+    """Builds facts of several nodes, with a separate sequence number for each node."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []

@@ -99,7 +99,7 @@ def test_nodes_are_sorted_in_natural_order() -> None:
     assert list(view.nodes) == ["n1", "n2", "n9", "n10"]
 
 
-# --- order, repetition, batches --------------------------------------------------------------------
+# --- order, repetition, batches -----------------------------------------------------------------
 
 
 @pytest.mark.slow
@@ -112,7 +112,7 @@ def test_view_does_not_depend_on_batch_size(batch: int) -> None:
 @settings(max_examples=8, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), again=st.floats(0.0, 0.3))
 def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
-    """After a resume a node may repeat its latest facts, in their order."""
+    """After a reconnection, a node can resend its latest facts in their original order."""
     random = Random(seed)
     start = view_at(KILLED - SECOND)
     facts = [f for f in story() if start.at < f.at <= DEAD]
@@ -129,7 +129,7 @@ def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
 @settings(max_examples=12, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 80))
 def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> None:
-    """Each node's facts keep their order; between nodes, any delay up to `jitter_ms`."""
+    """Delay facts by up to `jitter_ms`, but keep the order of each node's facts."""
     start = view_at(KILLED - SECOND)
     facts = [f for f in story() if start.at < f.at <= RECOVERED]
     mixed = shuffled(facts, Random(seed), jitter_ms * 1_000)
@@ -178,7 +178,7 @@ def test_restart_clears_beliefs_and_keeps_samples() -> None:
     assert born.nodes[N1].samples == view.nodes[N1].samples
 
 
-# --- messages --------------------------------------------------------------------------------------
+# --- messages -----------------------------------------------------------------------------------
 
 
 def test_send_and_receive_facts_are_joined_in_either_order() -> None:
@@ -215,7 +215,7 @@ def test_view_collections_are_bounded() -> None:
     assert all(s.at >= end.nodes[N1].samples[-1].at - SAMPLES_US for s in end.nodes[N1].samples)
 
 
-# --- beliefs ---------------------------------------------------------------------------------------
+# --- membership views ---------------------------------------------------------------------------
 
 
 def test_a_suspicion_has_its_deadline_whichever_fact_comes_first() -> None:
@@ -234,7 +234,7 @@ def test_higher_incarnation_keeps_the_start_time_of_a_belief() -> None:
     assert (belief.since, belief.incarnation) == (START + 1, 2)
 
 
-# --- external observations -------------------------------------------------------------------------
+# --- external observations ----------------------------------------------------------------------
 
 
 def test_observed_process_exit_does_not_change_beliefs() -> None:
@@ -293,7 +293,7 @@ def test_repeated_malformed_messages_are_logged_once() -> None:
     assert len(fold(ClusterView(), junk).events) == 1
 
 
-# --- history ---------------------------------------------------------------------------------------
+# --- history ------------------------------------------------------------------------------------
 
 
 def test_history_counts_partitions_by_serving_replicas() -> None:

@@ -55,7 +55,7 @@ Tell = Callable[[], tuple[Fact, ...]]
 
 
 def told(*steps: tuple[NodeId, Payload]) -> ClusterView:
-    """The view after these, ten milliseconds apart."""
+    """Return the view after these facts, which are ten milliseconds apart."""
     seq: dict[NodeId, int] = {}
     facts: list[Fact] = []
     for index, (node, payload) in enumerate(steps):
@@ -88,7 +88,7 @@ def recount(view: ClusterView) -> None:
     assert set(view.rooms.odd) == odd
 
 
-# --- one room ------------------------------------------------------------------------------------
+# --- one room -----------------------------------------------------------------------------------
 
 
 def test_room_is_starting_after_its_claim_and_serving_after_its_start() -> None:
@@ -206,7 +206,7 @@ def test_move_of_an_unknown_room_creates_no_room() -> None:
     assert view.rooms.by_name == {}
 
 
-# --- a node dies ---------------------------------------------------------------------------------
+# --- a node dies --------------------------------------------------------------------------------
 
 
 def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -> None:
@@ -295,7 +295,7 @@ def test_snapshot_removes_rooms_that_its_node_no_longer_runs() -> None:
     recount(view)
 
 
-# --- a supervisor gives up -----------------------------------------------------------------------
+# --- a supervisor reaches its restart limit -----------------------------------------------------
 
 
 def test_repeated_crashes_and_their_escalation_are_one_event_each() -> None:
@@ -309,7 +309,7 @@ def test_repeated_crashes_and_their_escalation_are_one_event_each() -> None:
     assert where(view, failed) == {N1: "failed"}
 
 
-# --- batches, order, bounds ----------------------------------------------------------------------
+# --- batches, order, bounds ---------------------------------------------------------------------
 
 
 @pytest.mark.slow
@@ -376,7 +376,7 @@ def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         at = START + SECOND + number * MS
         teller.run(f"room-{number}", N1, at, "opened", 0)
         teller.hand(f"room-{number}", N2, at + 20 * MS, 2 * MS)
-    for number in range(400):  # far apart: no burst
+    for number in range(400):  # The events are too far apart to share a log line.
         teller.crash("room-3", START + (10 + 4 * number) * SECOND)
     view = fold(ClusterView(), teller.sorted())
     assert len(view.rooms.flights) == FLIGHTS_MAX

@@ -32,6 +32,7 @@ def scene_of(situation: str) -> Scene:
     return scene_at(DEAD if situation == "dead" else QUIET)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", ["healthy", "dead", "split", "external"])
 def test_no_screen_runs_a_check_after_the_assessment(situation: str) -> None:
     scene = scene_of(situation)

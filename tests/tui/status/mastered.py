@@ -33,7 +33,7 @@ THROWN: Final = HEALED + 400 * MS
 
 
 class Court:
-    """A teller whose nodes have masters."""
+    """A scripted cluster whose architecture has a master."""
 
     def __init__(self, kind: ArchitectureName) -> None:
         teller = self.teller = Teller()
@@ -96,7 +96,7 @@ def two_masters() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def no_majority() -> tuple[Fact, ...]:
-    """`majority` in the same split: n1 gives up, n3 is elected."""
+    """`majority` in the same split: n1 steps down, and n3 is elected."""
     court = Court("majority")
     teller = court.teller
     court.split()
@@ -124,19 +124,19 @@ def _death(kind: ArchitectureName) -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def single_death() -> tuple[Fact, ...]:
-    """`single`: the one node is killed, the others live on."""
+    """`single`: the node with all data is killed, and the other nodes keep running."""
     return _death("single")
 
 
 @lru_cache(maxsize=1)
 def majority_death() -> tuple[Fact, ...]:
-    """`majority`: the master is killed, and nobody is elected yet."""
+    """`majority`: the master is killed, and no successor has been elected yet."""
     return _death("majority")
 
 
 @lru_cache(maxsize=1)
 def paused_master() -> tuple[Fact, ...]:
-    """`failover`: the master is stopped for three seconds, another takes over, it wakes."""
+    """`failover`: the master is paused for three seconds, and resumes after another node took over."""
     court = Court("failover")
     teller = court.teller
     teller.say(LAB, KILLED, FaultInjected("pause", N1))

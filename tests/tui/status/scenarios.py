@@ -178,7 +178,7 @@ def audit(unreadable: int, audited: int, at: int = STORY_END) -> Fact:
 
 
 def alone(ring: RingTable | None) -> RingTable | None:
-    """The same ring with first owners only."""
+    """Return a copy of the ring with only the first owner of each partition."""
     if ring is None:
         return None
     return replace(ring, replicas=1, owners=tuple(owners[:1] for owners in ring.owners))

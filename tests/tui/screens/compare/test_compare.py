@@ -188,7 +188,7 @@ def test_violations_are_highlighted() -> None:
     assert "bad" not in [role for _, role in figures_of(row("masterless"))]
 
 
-# --- choosing and playing ---------------------------------------------------------------------------
+# --- selecting and running a comparison ---------------------------------------------------------
 
 
 def test_arrow_keys_cycle_through_all_schedules() -> None:

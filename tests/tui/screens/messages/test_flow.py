@@ -1,4 +1,4 @@
-"""The true-scale diagram of the Messages tab: lanes, slopes, cuts and details."""
+"""The true-scale diagram of the Messages tab: node lanes, message lines and omitted idle time."""
 
 from __future__ import annotations
 
@@ -156,7 +156,7 @@ def test_more_lanes_than_rows_are_folded_and_counted() -> None:
     assert picture.folded
 
 
-# --- the axis -------------------------------------------------------------------------------------
+# --- the axis -----------------------------------------------------------------------------------
 
 TIMES = st.lists(st.integers(0, 5_000_000), min_size=1, max_size=STEPS_MAX)
 

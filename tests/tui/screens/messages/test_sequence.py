@@ -55,7 +55,7 @@ def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
 
 
 def playing(scene: Scene, rows: int) -> Scene:
-    """Return the scene in which `rows` rows of its held story have played."""
+    """Return the scene after the playback of its pinned trace has shown `rows` rows."""
     since = scene.now - (rows - 1) * ROW_US
     kept = KeptStories(scene.now, playing=scene.look.story, playing_since=since)
     return replace(scene, look=StorySelection(kept=kept))

@@ -35,7 +35,7 @@ def earlier(share: float, ago_s: int, fault: str = "kill") -> Incident:
 
 
 def beside(*incidents: Incident, at: int = RECOVERED) -> Scene:
-    """The story of n4, and these failures before it."""
+    """Return a scene of n4's failure, with these earlier incidents."""
     scene = scene_at(at)
     known = (*incidents, *scene.view.incidents)
     return replace(scene, view=replace(scene.view, incidents=known))

@@ -90,7 +90,7 @@ def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
     paint(Scene(ClusterView(), START), *size)
 
 
-# --- stages ----------------------------------------------------------------------------------------
+# --- stages -------------------------------------------------------------------------------------
 
 
 @pytest.mark.wording
@@ -163,7 +163,7 @@ def test_axis_covers_the_incident_and_grows_in_round_steps() -> None:
     assert axis.column(incident.began + axis.span_us * 2) == 39
 
 
-# --- which failure ---------------------------------------------------------------------------------
+# --- selecting an incident ----------------------------------------------------------------------
 
 
 def test_shown_incident_prefers_open_incidents_and_the_selected_node() -> None:
@@ -243,7 +243,7 @@ def test_a_split_never_counts_as_agreement() -> None:
     assert splits
 
 
-# --- what it cost ----------------------------------------------------------------------------------
+# --- effect on clients --------------------------------------------------------------------------
 
 
 @pytest.mark.wording

@@ -1,4 +1,4 @@
-"""The cluster picture and the Ring tab: what is drawn for which facts."""
+"""Tests how the ring diagram and the Ring tab draw each state of a cluster."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def share_of(name: str) -> float:
     return sum(FIVE.members.index(NodeId(name)) in owners for owners in FIVE.owners) / 64
 
 
-# --- the picture --------------------------------------------------------------------------------------
+# --- the picture --------------------------------------------------------------------------------
 
 
 def test_band_is_amber_where_a_replica_is_down() -> None:
@@ -177,7 +177,7 @@ def test_nodes_that_use_another_ring_are_counted() -> None:
     assert "another ring" not in text(paint(scene, 120, 36))
 
 
-# --- the Ownership table ------------------------------------------------------------------------------
+# --- the Ownership table ------------------------------------------------------------------------
 
 
 def ownership_rows(scene: Scene, width: int) -> list[str]:
@@ -198,7 +198,7 @@ def test_narrow_ownership_table_marks_partly_owned_columns() -> None:
         assert row[:32] == "".join("·▒■"[(index in a) + (index in b)] for a, b in pairs)
 
 
-# --- the tab ------------------------------------------------------------------------------------------
+# --- the tab ------------------------------------------------------------------------------------
 
 
 @pytest.mark.wording

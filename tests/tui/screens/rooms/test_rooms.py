@@ -61,7 +61,7 @@ def scene(moment: str, **changes: object) -> Scene:
 
 
 def lane(frame: Frame, name: str) -> str:
-    """The rows of a node's lane, as one line."""
+    """Return the rows of a node's lane, joined into one line."""
     lines = frame.lines()
     start = next(y for y, line in enumerate(lines) if line[2:].startswith(f"{name} "))
     rows = [lines[start]]
@@ -124,7 +124,9 @@ def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() ->
     small = paint(scene("calm"), 80, 24)
     held = view.rooms.held
     for name in view.nodes:
-        assert lane(small, name).count("●") == held[name] + 1  # and the node's own
+        assert (
+            lane(small, name).count("●") == held[name] + 1
+        )  # One more symbol shows the node's state.
         assert lane(small, name).split()[-1] == str(held[name])
 
 
@@ -229,7 +231,7 @@ def test_no_node_has_its_own_colour() -> None:
     assert not any(ink_at(i).fg.startswith("owner") for row in frame.inks[2:-2] for i in row)
 
 
-# --- choosing ------------------------------------------------------------------------------------
+# --- selection ----------------------------------------------------------------------------------
 
 
 def test_right_and_left_cycle_through_the_rooms_of_all_lanes() -> None:

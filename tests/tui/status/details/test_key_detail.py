@@ -110,7 +110,7 @@ def test_frame_has_the_requested_size(width: int, height: int, moment: str) -> N
     assert_known_roles(frame)
 
 
-# --- what copies mean together --------------------------------------------------------------------
+# --- comparison of replicas ---------------------------------------------------------------------
 
 
 def test_replicas_are_compared_by_version_vector() -> None:
@@ -175,7 +175,7 @@ def test_room_key_is_labelled_with_its_room() -> None:
     assert "the record of room room-7" in text(paint(scene(seen), 120, 36))
 
 
-# --- where nobody can be asked --------------------------------------------------------------------
+# --- sources that can't be queried --------------------------------------------------------------
 
 
 @pytest.mark.wording
@@ -203,7 +203,7 @@ def test_an_owner_that_is_dead_is_shown_dead() -> None:
     assert ["✕" in row for row in rows] == [name == N4 for name in owners()]
 
 
-# --- typing ---------------------------------------------------------------------------------------
+# --- the key prompt -----------------------------------------------------------------------------
 
 
 def test_key_prompt_supports_typing_and_editing() -> None:

@@ -121,7 +121,9 @@ def test_history_omits_future_events() -> None:
 
 
 def test_replaced_values_are_counted() -> None:
-    assert count_replaced_values(copies()) == 2  # n1 has minted three, of which the third is left
+    assert (
+        count_replaced_values(copies()) == 2
+    )  # n1 has written three versions, and only the third remains.
     assert count_replaced_values(()) == 0
 
 

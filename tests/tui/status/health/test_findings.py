@@ -1,4 +1,4 @@
-"""The findings of each scenario, and that the verdict, the exit status and `--json` follow from them."""
+"""Tests each scenario's findings, and the verdict, exit status and `--json` that derive from them."""
 
 from __future__ import annotations
 

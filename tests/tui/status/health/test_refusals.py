@@ -85,7 +85,7 @@ def test_node_stays_refusing_while_it_reports_a_full_disk() -> None:
 
 
 def test_failing_reads_are_reported_with_failing_writes() -> None:
-    """n2 and n3 were wiped, and their full disks take no copies."""
+    """n2 and n3 were wiped, and can't receive replicas because their disks are full."""
     view, _ = SCENARIOS["full-disks-cannot-copy"]()
     ring = view.nodes[N1].ring
     assert ring is not None

@@ -1,4 +1,4 @@
-"""A recovery of rooms ends even if the rooms don't restart in the usual way."""
+"""Tests that a room recovery finishes even if some rooms never report a restart."""
 
 from __future__ import annotations
 

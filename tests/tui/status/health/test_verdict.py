@@ -1,4 +1,4 @@
-"""The verdict fits its width, names every absent node, and never claims too much."""
+"""The verdict fits its width, names every node that is down, and states only what was reported."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ def views(verb: str, subject: str, seed: int) -> list[ClusterView]:
 
 
 def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterView]:
-    """A cluster of five at each step, from its fault until all is well."""
+    """Yield the view of a five-node cluster at each step, from the fault until it has recovered."""
     session = WatchSession(Setup(seed, 5, rooms=0, answers_per_s=10.0))
     view = ClusterView()
     orders = {CUT: ManualFault(verb, subject), HEALED: ManualFault(back, subject)}

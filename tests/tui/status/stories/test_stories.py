@@ -49,7 +49,7 @@ def payloads(story: Story, kind: type) -> list[object]:
     return [step.fact.payload for step in story.steps if isinstance(step.fact.payload, kind)]
 
 
-# --- causes ---------------------------------------------------------------------------------------
+# --- causes -------------------------------------------------------------------------------------
 
 
 def test_every_step_of_a_put_descends_from_its_start() -> None:
@@ -120,7 +120,7 @@ def test_missed_probe_causes_the_suspicion() -> None:
         assert any(isinstance(cause, ProbeMissed | MessageSent) for cause in causes)
 
 
-# --- what is inferred -----------------------------------------------------------------------------
+# --- inferred causes and lost messages ----------------------------------------------------------
 
 
 def test_message_counts_as_lost_only_after_a_delay() -> None:
@@ -148,7 +148,7 @@ def test_wording_of_lost_messages_and_accusations() -> None:
         assert phrase in " ".join(describe_step(step, story) for step in story.steps)
 
 
-# --- choosing and walking -------------------------------------------------------------------------
+# --- selection and navigation -------------------------------------------------------------------
 
 
 def test_default_story_prefers_a_death_to_an_operation() -> None:
@@ -176,7 +176,9 @@ def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
     there = select_causal_step(seen, now, look, +1)
     assert there.step != operation.root
     assert select_causal_step(seen, now, there, -1).step == operation.root
-    assert select_causal_step(seen, now, look, -1).step == operation.root  # nothing led to it: stay
+    assert (
+        select_causal_step(seen, now, look, -1).step == operation.root
+    )  # The step has no cause, so the selection stays.
 
 
 def test_stepping_visits_every_step_and_wraps_around() -> None:
@@ -214,7 +216,7 @@ def test_a_held_story_outlives_the_trace() -> None:
     assert displayed_story(ClusterView(), now, EMPTY_SELECTION) is None
 
 
-# --- words ----------------------------------------------------------------------------------------
+# --- descriptions -------------------------------------------------------------------------------
 
 
 @pytest.mark.wording
@@ -239,7 +241,7 @@ def test_every_step_has_a_long_and_a_short_description() -> None:
             assert len(step_label(step.fact)) < 60
 
 
-# --- the trace ------------------------------------------------------------------------------------
+# --- the trace ----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("batch", [1, 33, 500])

@@ -1,4 +1,4 @@
-"""The stories that the dashboard keeps and plays, and the shortcuts of the Messages tab."""
+"""Tests which traces the dashboard retains and replays, and the shortcuts of the Messages tab."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ AGAIN = STARTED + 600 * STORY_MS
 
 
 def back_with_hints() -> Teller:
-    """n4 was killed and is back; its hints wait."""
+    """n4 was killed and has rejoined, but its hints haven't been delivered."""
     teller = Teller()
     opening(teller, KILLED)
     fall(teller)
@@ -64,7 +64,7 @@ def test_kill_during_hint_delivery_opens_a_new_incident() -> None:
     teller = back_with_hints()
     teller.kill(N4, AGAIN)
     teller.beat(AGAIN, AGAIN + 250 * STORY_MS)
-    teller.kill(N4, AGAIN + 300 * STORY_MS)  # told twice, it is still one
+    teller.kill(N4, AGAIN + 300 * STORY_MS)  # A duplicate report adds no incident.
     first, second = booked(teller.sorted()).incidents
     assert first.interrupted
     assert (first.ended, second.began, second.fault) == (AGAIN, AGAIN, "kill")
@@ -145,7 +145,9 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
         if at >= then:
             subject = f"n{rng.randint(1, nodes)}"
             verb = rng.choice(("partition", "heal", "heal", "kill", "start", "isolate", "pause"))
-            view = fold(view, theatre.answer(ManualFault(verb, subject)).facts)  # some are refused
+            view = fold(
+                view, theatre.answer(ManualFault(verb, subject)).facts
+            )  # Some of these faults are rejected.
             then = at + rng.randint(1, 12) * 500 * MS
         _check(view, view.at)
 

@@ -14,7 +14,7 @@ START = 1_000_000_000
 
 
 class Told:
-    """Facts in order, numbered."""
+    """Builds facts with consecutive sequence numbers."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []

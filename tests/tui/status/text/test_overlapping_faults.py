@@ -63,7 +63,9 @@ def _check_ages(line: StatusLine, hurt: dict[str, tuple[str, int]], now: int) ->
     ages: list[tuple[str, int]] = []
     cuts = [since for kind, since in hurt.values() if kind == "isolate"]
     for start, end, finding in line.spans:
-        text = line.whole[start:end].partition(";")[0]  # nodes that are back follow the semicolon
+        text = line.whole[start:end].partition(";")[
+            0
+        ]  # The text after the semicolon lists rejoined nodes.
         if (
             finding.code in ("node-failed", "node-dead")
             or diagnosis(finding) == "several-failed/away"
