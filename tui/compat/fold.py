@@ -10,12 +10,14 @@ from msgspec.structs import replace
 
 from cluster import facts
 from cluster.analysis.masters import MASTER_FACTS
-from cluster.facts import Fact
+from cluster.facts import Fact, MemberChanged
 from cluster.membership.members import NodeId
+from tui.fold import log_lines
 from tui.fold.draft import ViewDraft
 from tui.fold.fold import KINDS, describe_fact
 from tui.status.text.external_systems import slot_table_phrase
-from tui.view.model import ClusterView, NodeView
+from tui.view.format import Phrase
+from tui.view.model import Belief, ClusterView, NodeView
 
 
 def _fact(payload: Any, node: str = "") -> Fact:
@@ -153,3 +155,10 @@ def miss(self: ViewDraft, fact: Fact, payload: facts.FactsLost) -> None:
 def mark_fault(self: ViewDraft, fact: Fact, payload: Any) -> None:
     speak(self, fact, None)
     self.on_fault(fact, payload)
+
+
+def polled_member_phrase(fact: Fact, payload: MemberChanged, old: Belief | None) -> Phrase | None:
+    """Return the log line for a change in a polled node's opinion, which previously was `old`."""
+    row = NodeView(fact.node, beliefs={payload.claim.name: old} if old else {})
+    before = ViewDraft(ClusterView(nodes={fact.node: row}))
+    return log_lines.member_changed(payload, replace(fact, basis="polled"), before)

@@ -41,9 +41,9 @@ from tui.status.state.coverage import (
     replicas_per_member,
     state_of,
 )
+from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports
-from tui.status.text.event_log import disk_cause
 from tui.status.text.external_systems import with_advice
 from tui.view.model import ClusterView, NodeView
 

@@ -51,7 +51,7 @@ from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import engine_info, has_suspect_state, reports
-from tui.view.format import counted, duration, joined
+from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series
 from tui.view.text_width import text_width
@@ -140,7 +140,7 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
         # A node on the subject's side can end the stage, but only after the split has healed.
         if not same_side or not (stage.overtaken or stage.witness in same_side):
             return ""
-        return f"{joined(same_side)} {'was' if len(same_side) == 1 else 'were'} on the same side"
+        return f"{with_verb(same_side, 'was', 'were')} on the same side"
     judged = agreement(scene.view, scene.now)
     side = next((side for side in judged.sides if subject in side), ())
     same_side = [name for name in side if name != subject]

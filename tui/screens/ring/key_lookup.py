@@ -17,7 +17,7 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.placement import Location, fallbacks, hash_tag, quorums, slot_range
 from tui.status.state.system import traits_of
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 from tui.view.text_width import text_width
 
 TITLE: Final = "Where does a key live?"
@@ -225,7 +225,7 @@ def _note(
     its colour role.
     """
     down = [name for name in location.replicas if state.conditions[name] == "down"]
-    subject = f"{joined(down)} {'is' if len(down) == 1 else 'are'} down"
+    subject = f"{with_verb(down, 'is', 'are')} down"
     if ring.led:
         return _note_on_slots(ring, location, down)
     if not state.has_ring:
@@ -240,7 +240,7 @@ def _note(
         short = "The replicas are on one side."
         return [f"{short} Fallbacks serve the other side.", short], "warn"
     if active := list(stand_ins(state, location)):
-        keeps = f"{joined(active)} {'keeps' if len(active) == 1 else 'keep'}"
+        keeps = f"{with_verb(active, 'keeps', 'keep')}"
         long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."
         return [long, f"{subject}; {keeps} hints.", f"{subject}."], "warn"
     if down:

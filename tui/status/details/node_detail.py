@@ -16,9 +16,9 @@ from msgspec import Struct
 from cluster.membership.members import MemberState, NodeId
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import common_ring, state_of
+from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.member_views import seen_alive_by
 from tui.status.stories.story import LATE_US
-from tui.status.text.event_log import disk_cause
 from tui.view.format import StatusLine, Tone, counted, duration, listed
 from tui.view.memo import Memo
 from tui.view.model import ClusterView, NodeView, Sample
@@ -122,7 +122,7 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
         tone, parts = (
             "bad",
             [
-                f"cannot write to its disk ({disk_cause(node.refusal)})",
+                f"cannot write to its disk ({disk_cause(node.refusal, is_full=node.disk_full)})",
                 *_activity_clauses(node, now),
             ],
         )

@@ -151,11 +151,7 @@ def refuses_connections(view: ClusterView, name: NodeId) -> bool:
     Such a node is recorded as having exited, but the refused connection is the only evidence for
     that.
     """
-    return view.nodes[name].process == "gone" and _is_external(view)
-
-
-def _is_external(view: ClusterView) -> bool:
-    return any(node.telling is not None for node in view.nodes.values())
+    return view.nodes[name].process == "gone" and engine_info(view) is not None
 
 
 SEEN_NOW_US: Final = 1_000_000
@@ -190,7 +186,7 @@ def _failure(view: ClusterView, now: int, incident: Incident) -> tuple[str, str,
             node = view.nodes.get(name)
             # Polling can't determine how long the node had been down before the first poll that
             # detected it.
-            seen_now = _is_external(view) and now - incident.began < SEEN_NOW_US
+            seen_now = engine_info(view) is not None and now - incident.began < SEEN_NOW_US
             if node is not None and refuses_connections(view, name):
                 text = "refuses connections"
                 if seen_now:
@@ -266,7 +262,7 @@ def split_clauses(
     timed = first is not None and not found_silent(view, first)
     age = f" for {duration(now - first.began)}" if first is not None and timed else ""
     state_text = f"has been split{age}" if age else "is split"
-    is_external = _is_external(view)
+    is_external = engine_info(view) is not None
     sides_text = " | ".join(listed(group, 8) for group in groups)
     if is_external and len(sides_text) > NAMED_MAX:  # Long names are counted, not abbreviated.
         sides_text = " | ".join(listed(group, 1) for group in groups)
@@ -479,7 +475,7 @@ def _describe_return(view: ClusterView, incident: Incident, judged: Agreement) -
     node = view.nodes.get(name)
     restarted = node is not None and node.epoch > incident.epoch
     suffix = ""
-    if _is_external(view):
+    if engine_info(view) is not None:
         suffix = " with a new process" if restarted else ""
         suffix = (role(view, name) if name in judged.observers else "") or suffix
     if not back.ended:

@@ -25,7 +25,7 @@ from tui.status.state.masters import (
     leaders,
     leading_since,
 )
-from tui.view.format import Tone, counted, duration, joined, listed, with_verb
+from tui.view.format import Tone, agreeing, counted, duration, joined, listed, with_verb
 from tui.view.model import ClusterView
 
 FOUNDING_US: Final = 1_000_000
@@ -88,7 +88,7 @@ def master_clauses(
     ]
     if without_master:
         short = f"{with_verb(without_master, 'has', 'have')} no master"
-        text = f"{short} and {_reject_verb(without_master)} all requests"
+        text = f"{short} and {agreeing(without_master, 'rejects', 'reject')} all requests"
         return "warn", [
             statement(
                 "master-missing",
@@ -235,10 +235,10 @@ def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -
         group_label = f"{joined(list(group), 8)} ({len(group)} of {total})"
         verb = "has" if len(group) == 1 else "have"
         if situation.kind in ("single", "primary"):
-            description = f"{group_label} cannot reach {_configured_master(situation)} and {_reject_verb(group)} all requests"
+            description = f"{group_label} cannot reach {_configured_master(situation)} and {agreeing(group, 'rejects', 'reject')} all requests"
             subcode = "master-unreachable"
         elif situation.kind == "majority" and len(group) < _quorum(situation):
-            description = f"{group_label} {verb} no quorum and {_reject_verb(group)} requests"
+            description = f"{group_label} {verb} no quorum and {agreeing(group, 'rejects', 'reject')} requests"
             subcode = "no-majority"
         else:
             description = f"{group_label} {verb} no master yet"
@@ -247,7 +247,7 @@ def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -
             statement(
                 "split-service",
                 description,
-                f"{joined(list(group), 8)} {_reject_verb(group)} all requests",
+                f"{joined(list(group), 8)} {agreeing(group, 'rejects', 'reject')} all requests",
                 subcode=subcode,
                 nodes=group,
             )
@@ -434,7 +434,3 @@ def _describe_long_queue(situation: _Situation) -> tuple[Tone, list[Finding]] | 
         return None
     text = f"{counted(queue, 'request is', 'requests are')} queued on {master}"
     return "warn", [statement("master-queue", text, nodes=[master]), _describe_leader(situation)]
-
-
-def _reject_verb(group: Sequence[NodeId]) -> str:
-    return "rejects" if len(group) == 1 else "reject"

@@ -15,9 +15,8 @@ from cluster.membership.members import NodeId
 from tui.status.health.checks import disks_refuse, too_few_disks
 from tui.status.health.statements import restate, statement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes
-from tui.status.state.legacy_findings import has_full_disk
+from tui.status.state.legacy_findings import disk_cause, has_full_disk
 from tui.status.state.masters import architecture_of
-from tui.status.text.event_log import disk_cause
 from tui.view.format import Tone, joined
 from tui.view.model import ClusterView
 
@@ -95,7 +94,7 @@ def add_refusals(
             else (tone, [*failed, *line])
         )
     names = [node.name for node in refusing]
-    cause = disk_cause(refusing[0].refusal)
+    cause = disk_cause(refusing[0].refusal, is_full=refusing[0].disk_full)
     cause = cause if len(cause) <= REASON_MAX else ""
     if low_success or too_few_disks(view, now, names):
         disks = disks_refuse(names)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.membership.members import MemberState
 from tui.status.health.alarms import alarms
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
 from tui.status.health.verdict import verdict
@@ -36,17 +36,15 @@ def restart_blocker(view: ClusterView, now: int) -> str:
         return f"{with_verb(awaited, 'has', 'have')} no vote yet." if awaited else ""
     present = [n for n in view.nodes.values() if judged.state(n.name) is not MemberState.LEFT]
     if leaving := [n.name for n in present if n.drain is not None and not n.drain.done]:
-        return f"{joined(leaving)} {_is_or_are(leaving)} transferring partitions to other nodes."
+        return f"{with_verb(leaving, 'is', 'are')} transferring partitions to other nodes."
     ring = common_ring(view.nodes, now)
     ring_members = () if ring is None else ring.members
     if outside := [n.name for n in present if n.drain is None and n.name not in ring_members]:
-        return (
-            f"{joined(outside)} {'has' if len(outside) == 1 else 'have'} not joined the ring yet."
-        )
+        return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
     if copying := [n for n in present if n.filling]:
         names = [n.name for n in copying]
         partitions = counted(sum(n.filling for n in copying), "partition")
-        return f"{joined(names)} {_is_or_are(names)} still copying {partitions}."
+        return f"{with_verb(names, 'is', 'are')} still copying {partitions}."
     return ""
 
 
@@ -71,7 +69,3 @@ def _unfinished_recovery(view: ClusterView) -> str:
     if behind := sorted({link.target for link in view.observed.links if link.hints}):
         return f"Hints for {joined(behind)} are still pending."
     return next((f"{each.impact}." for each in view.troubles if each.code == "slots-moving"), "")
-
-
-def _is_or_are(names: list[NodeId]) -> str:
-    return "is" if len(names) == 1 else "are"

@@ -21,7 +21,7 @@ from tui.status.health.statements import REPLICA_CODES, long_text, short_text, s
 from tui.status.state.agreement import agreement
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
 from tui.status.text.finding_text import describe_within
-from tui.view.format import NAME, Span, StatusLine, duration, joined
+from tui.view.format import NAME, Span, StatusLine, duration, with_verb
 from tui.view.memo import Memo
 from tui.view.model import ClusterView
 from tui.view.text_width import text_width
@@ -259,7 +259,7 @@ def _fit(
             break
         reminded |= unnamed  # The reminder can displace a part that named other nodes.
         names = [name for name in assessment.gone if name in reminded]
-        text = f"{joined(names)} {'is' if len(names) == 1 else 'are'} still down"
+        text = f"{with_verb(names, 'is', 'are')} still down"
         reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
         shown = _fill([*parts[: assessment.lead], reminder, *parts[assessment.lead :]], form)
     return shown

@@ -19,6 +19,7 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
 from tui.status.state.agreement import Agreement, SubjectOpinions, agreement, is_live
+from tui.status.state.system import engine_info
 from tui.view.memo import Memo
 from tui.view.model import ClusterView, NodeView
 
@@ -467,7 +468,7 @@ def gone(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
     Running nodes and nodes that left gracefully are excluded. The process state of an external node
     is ignored, because it only shows that the node refuses the dashboard's connection.
     """
-    is_external = any(node.telling is not None for node in view.nodes.values())
+    is_external = engine_info(view) is not None
     names: list[NodeId] = []
     for name, node in view.nodes.items():
         state = judged.state(name)

@@ -35,6 +35,14 @@ def has_full_disk(node: NodeView) -> bool:
     return node.refusal.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
 
 
+def disk_cause(refusal: str, *, is_full: bool | None = None) -> str:
+    """Return the cause of a disk write error, without the advice for the affected node. Facts have
+    a field only for a full disk, so any other cause is taken from the error's text.
+    """
+    cause, _, rest = (_DISK_FULL if is_full else refusal).partition(": ")
+    return rest if cause.startswith("mdb_") else cause  # Omit the name of the LMDB function.
+
+
 def fault_amounts(fault: FaultInjected) -> tuple[tuple[NodeId, int], ...]:
     """Return the size of an injected network fault for each peer. For an older node, the sizes are
     parsed from the text in `detail`.

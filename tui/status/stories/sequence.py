@@ -28,6 +28,7 @@ from cluster.facts import (
     SiblingsKept,
 )
 from cluster.membership.members import Claim, MemberState, NodeId
+from tui.status.state.system import engine_info
 from tui.status.stories.message_terms import message_terms
 from tui.status.stories.story import LEARNERS_MAX, Arrow, Story
 from tui.view.format import counted, joined, latency
@@ -81,7 +82,7 @@ def sequence_of(story: Story, view: ClusterView) -> SequenceDiagram:
     """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster."""
     node = view.nodes.get(story.about)
     architecture = node.architecture if node is not None else "masterless"
-    polled = any(node.telling is not None for node in view.nodes.values())
+    polled = engine_info(view) is not None
     return _DIAGRAMS.get(story, (architecture, polled), lambda: _build(story, architecture, polled))
 
 

@@ -14,7 +14,7 @@ from cluster.faults import FAULTS, FaultKind
 from cluster.membership.members import MemberState, NodeId, natural_order
 from cluster.snapshot import RingTable
 from cluster.streams.pipeline import Way
-from tui.status.state.legacy_findings import fault_amounts
+from tui.status.state.legacy_findings import disk_cause, fault_amounts
 from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
 from tui.view.model import Upkeep
 from tui.view.rooms import Burst, BurstKind, RoomsRecovery
@@ -25,14 +25,6 @@ WAYS: Final[dict[Way, str]] = {
     "demand": "backpressure",
 }
 """The ways in which a pipeline handles overload."""
-
-
-def disk_cause(refusal: str) -> str:
-    """Extract the cause from a disk write error. The advice in the error is dropped, because it
-    applies only to a single node.
-    """
-    cause, _, rest = refusal.partition(": ")
-    return rest if cause.startswith("mdb_") else cause  # Omit the name of the LMDB function.
 
 
 def belief_text(name: NodeId, state: MemberState) -> str:
@@ -151,8 +143,11 @@ def slots_phrase(before: RingTable | None, after: RingTable, node: NodeId) -> Ph
     return Phrase(f"{action} a replica of {master}")
 
 
-def _replica_pairs(table: RingTable) -> set[tuple[NodeId, NodeId]]:
-    """Return each replica together with its master."""
+ReplicaPair = tuple[NodeId, NodeId]
+"""A replica and its master."""
+
+
+def _replica_pairs(table: RingTable) -> set[ReplicaPair]:
     return {
         (table.members[replica], table.members[master])
         for master, *replicas in filter(None, table.owners)

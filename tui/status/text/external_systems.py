@@ -13,15 +13,13 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import Incident
-from cluster.analysis.member_views import find_successors
-from cluster.facts import Fact, MemberChanged
 from cluster.findings import Finding
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import EngineInfo, ReportedFigure, RingTable
+from cluster.membership.members import NodeId
+from cluster.snapshot import EngineInfo, ReportedFigure
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import describe
-from tui.view.format import Phrase, joined
-from tui.view.model import Belief, ClusterView
+from tui.view.format import joined, with_verb
+from tui.view.model import ClusterView
 
 UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
     "ring": "{} has no ring, because its members own no partitions.",
@@ -150,74 +148,6 @@ def unconnected_nodes_text(view: ClusterView, observers: Sequence[NodeId]) -> st
     return f"{len(observers)} nodes are up, but none is connected to another"
 
 
-# --- event log lines for polled state -------------------------------------------------------------
-#
-# Polling doesn't reveal which node detected a change, how the change spread, or which incarnation
-# it concerns.
-
-Copy = tuple[NodeId, NodeId]
-"""A replica, and the master whose partitions it copies."""
-
-
-def member_change_phrase(fact: Fact, payload: MemberChanged, old: Belief | None) -> Phrase | None:
-    """Return the log message for a change in a node's opinion of a member. `old` is the previous
-    opinion.
-    """
-    name, state = payload.claim.name, payload.claim.state
-    if name == fact.node:
-        return Phrase("is leaving") if state is MemberState.LEFT else None
-    if state is MemberState.ALIVE:
-        return _alive_phrase(payload, old)
-    return {
-        MemberState.SUSPECT: Phrase(f"{name} is suspect", "warn"),
-        MemberState.DEAD: Phrase(f"marks {name} as dead", "bad"),
-        MemberState.REMOVED: Phrase(f"removes {name}", "bad"),
-        MemberState.LEFT: Phrase(f"{name} has left"),
-    }[state]
-
-
-def _alive_phrase(payload: MemberChanged, old: Belief | None) -> Phrase | None:
-    name = payload.claim.name
-    if old is None:
-        return Phrase(f"discovers {name}")
-    if payload.claim.epoch > old.epoch:
-        return Phrase(f"{name} is back with a new process", "good")
-    if old.state is MemberState.ALIVE:
-        return None
-    if old.state is MemberState.SUSPECT:
-        return Phrase(f"{name} is no longer suspect", "good")
-    return Phrase(f"marks {name} as alive again", "good")
-
-
-def slot_table_phrase(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
-    """Return the log message for a change in a node's table of masters and replicas."""
-    successors = find_successors(before, after)
-    if successors:
-        clauses = [
-            f"took over the slots of {old}"
-            if new == node
-            else f"sees that {new} took over the slots of {old}"
-            for old, new in sorted(successors.items())
-        ]
-        return Phrase(", ".join(clauses), "good")
-    old_pairs, new_pairs = (
-        _replica_pairs(table) if table is not None else set[Copy]() for table in (before, after)
-    )
-    gained = sorted(new_pairs - old_pairs) if before is not None else []
-    if len(gained) == 1 and gained[0][0] == node:
-        return Phrase(f"is a replica of {gained[0][1]}")
-    if len(gained) == 1:
-        return Phrase(f"sees {gained[0][0]} as a replica of {gained[0][1]}")
-    return Phrase("has a new slot table")
-
-
-def _replica_pairs(table: RingTable) -> set[Copy]:
-    names = table.members
-    return {
-        (names[copy], names[first]) for first, *rest in filter(None, table.owners) for copy in rest
-    }
-
-
 # --- recently started processes -------------------------------------------------------------------
 #
 # A new process is not necessarily a new member, because a Redis node keeps its name and slots
@@ -234,10 +164,10 @@ def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
     clauses: list[str] = []
     if restarted:
         clauses.append(
-            f"{joined(restarted)} {'is' if len(restarted) == 1 else 'are'} back{_single_node_role(view, restarted)}"
+            f"{with_verb(restarted, 'is', 'are')} back{_single_node_role(view, restarted)}"
         )
     if new_members:
-        clauses.append(f"{joined(new_members)} {'has' if len(new_members) == 1 else 'have'} joined")
+        clauses.append(f"{with_verb(new_members, 'has', 'have')} joined")
     rest = [name for name in names if name not in restarted and name not in new_members]
     if rest:
         first = min(view.nodes[name].started_at for name in rest)
