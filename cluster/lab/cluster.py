@@ -13,6 +13,7 @@ import asyncio
 import os
 import shutil
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 from pathlib import Path
 from time import monotonic_ns
@@ -378,7 +379,7 @@ class Lab:
         if self._fork_server is not None:
             await self._fork_server.close()
         if self._cleanup is not None:
-            await asyncio.to_thread(self._cleanup.close)
+            await self._cleanup.aclose()
 
     def http_addresses_by_node(self) -> dict[NodeId, Address]:
         """Return the HTTP address of each node that is running or paused."""
@@ -496,7 +497,11 @@ class Lab:
         node = self.nodes.get(name)
         self._facts.emit(FaultInjected("wipe", name))
         node.wiped = True
-        await asyncio.to_thread(shutil.rmtree, node.data, ignore_errors=True)
+        # The loop's default executor can't be shut down while the interpreter exits.
+        thread = ThreadPoolExecutor(1)
+        removal = thread.submit(shutil.rmtree, node.data, ignore_errors=True)
+        thread.shutdown(wait=False)
+        await asyncio.wrap_future(removal)
         return f"{name} was killed and its data was deleted."
 
     async def _restart(self, name: NodeId) -> str:

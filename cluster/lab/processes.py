@@ -41,6 +41,7 @@ from cluster.undecodable import UNDECODABLE
 
 T = TypeVar("T")
 GUARD_ENDS_WITHIN_S = 2.0
+GUARD_POLL_S = 0.005
 BLOCKED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -88,12 +89,22 @@ class CleanupProcess:
         """Unregister a process that has exited, because its PID may be reused."""
         self._send_line(b"-%d" % pid)
 
-    def close(self) -> None:
-        """Trigger the cleanup, and block for up to `GUARD_ENDS_WITHIN_S` seconds until it finishes."""
+    async def aclose(self) -> None:
+        """Like `close`, without blocking the event loop. It polls, because a thread can't start while
+        the interpreter exits.
+        """
+        for _ in range(round(GUARD_ENDS_WITHIN_S / GUARD_POLL_S)):
+            self.close(0)
+            if self._process.returncode is not None:
+                return
+            await asyncio.sleep(GUARD_POLL_S)
+
+    def close(self, timeout_s: float = GUARD_ENDS_WITHIN_S) -> None:
+        """Trigger the cleanup, and block for up to `timeout_s` seconds until it finishes."""
         if self._process.stdin is not None:
             self._process.stdin.close()
         try:
-            self._process.wait(GUARD_ENDS_WITHIN_S)
+            self._process.wait(timeout_s)
         except subprocess.TimeoutExpired:
             return  # The process is still removing a large directory and will exit later.
         if self._process.returncode:  # The cleanup process was killed.
