@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import os
 import ssl
@@ -15,7 +16,7 @@ from cluster.client.failover import Failover
 from cluster.client.operations import TopicReader
 from cluster.membership.members import NodeId
 from cluster.messages import Refusal, WriteResponse
-from masterless import AsyncClient, Client, OutcomeUnknownError, RequestError
+from masterless import AsyncClient, Client, OutcomeUnknownError, RequestError, Simulation
 from tests.api.certificates import certificate
 from tests.api.fake_node import FakeNode, window
 from tests.client.support import ThreadedClient, raw_server, refusing_address
@@ -185,3 +186,60 @@ def test_subscription_drops_duplicates_and_reports_gaps() -> None:
     assert reader.decode(b'{"topic":"t","missed":3}') is None
     assert reader.decode(line % 5) == ("t", b"\xff", "n1", True)
     assert reader.decode(line % 6) == ("t", b"\xff", "n1", False)
+
+
+def test_unexpected_status_of_a_node_is_not_a_foreign_server() -> None:
+    client = Simulation(3).client()
+    assert client.request("PUT", "/kv/k", b"a").status == 201
+    with pytest.raises(OutcomeUnknownError) as written:
+        client.request("PUT", "/kv/other", b"a", accept=(200,))
+    client.put("k", b"b", context="")
+    with pytest.raises(RequestError) as siblings:
+        client.request("GET", "/kv/k")
+    errors = (written.value, siblings.value)
+    assert [(error.kind, error.status) for error in errors] == [
+        ("rejected", 201),
+        ("rejected", 300),
+    ]
+
+
+async def test_closing_a_client_during_a_write_reports_an_unknown_outcome(connect: Any) -> None:
+    arrived = asyncio.Queue[asyncio.StreamWriter]()
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        arrived.put_nowait(writer)
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        async with connect([address, address]) as client:
+            writing = asyncio.ensure_future(client.put("k", b"v", context=""))
+            writer = await arrived.get()
+        with pytest.raises(OutcomeUnknownError):
+            await writing
+        writer.close()
+
+
+async def test_cancelled_calls_give_up_their_turn() -> None:
+    async with window(node(WRITTEN)) as address, AsyncClient(address, timeout=20) as client:
+        calls = [asyncio.ensure_future(client.increment("k")) for _ in range(300)]
+        await asyncio.sleep(0)
+        for call in calls[:250]:
+            call.cancel()
+        results = await asyncio.gather(*calls[250:])
+    assert [result.replicas for result in results] == [("n1",)] * 50
+
+
+@pytest.mark.slow
+async def test_time_in_the_queue_is_not_part_of_the_timeout() -> None:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        await asyncio.sleep(0.5)
+        writer.write(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
+        writer.close()
+
+    server = await asyncio.start_server(serve, "127.0.0.1", 0, backlog=256)
+    address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    async with server, AsyncClient(address, timeout=4) as client:
+        replies = await asyncio.gather(*(client.request("GET", "/") for _ in range(1_000)))
+    assert {reply.status for reply in replies} == {200}

@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 import pytest
 
@@ -18,6 +18,14 @@ import masterless
 from tests.client.support import ENVIRONMENT, examples, run_python
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
+ECHO_ROOM = """\
+import masterless
+class Echo(masterless.JsonRoom):
+    name = 'echo'
+    def handle_call(self, state, message, room):
+        room.publish(message)
+        return message
+"""
 
 
 def test_examples_of_the_reference_run(tmp_path: Path) -> None:
@@ -38,14 +46,7 @@ async def test_first_example_runs_inside_an_event_loop() -> None:
 
 async def test_subscriptions_and_rooms_survive_a_node(tmp_path: Path) -> None:
     rooms = tmp_path / "echo.py"
-    rooms.write_text(
-        "import masterless\n"
-        "class Echo(masterless.JsonRoom):\n"
-        "    name = 'echo'\n"
-        "    def handle_call(self, state, message, room):\n"
-        "        room.publish(message)\n"
-        "        return message\n"
-    )
+    rooms.write_text(ECHO_ROOM)
     with masterless.LocalCluster(3, rooms=rooms) as cluster:
         async with (
             cluster.async_client() as client,
@@ -130,3 +131,67 @@ def test_ctrl_c_leaves_nothing_behind(moment: str, tmp_path: Path) -> None:
         os.kill(process.pid, signal.SIGINT)
         assert (process.communicate()[1], process.returncode) == (b"", 130)
     assert (list(tmp_path.iterdir()), processes_using(tmp_path)) == ([], [])
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "majority"])
+def test_data_directory_reopens(architecture: Any, tmp_path: Path) -> None:
+    for run, nodes in enumerate((3, 3, 1)):
+        with masterless.LocalCluster(nodes, architecture=architecture, data=tmp_path) as cluster:
+            assert cluster.nodes == ("n1", "n2", "n3")
+            client = cluster.client()
+            assert client.get("run").json(default=-1) == run - 1
+            client.put("run", str(run))
+
+
+def test_reopened_cluster_has_its_last_members(tmp_path: Path) -> None:
+    with masterless.LocalCluster(3, data=tmp_path) as cluster:
+        cluster.client().put("key", "value")
+        assert [cluster.add(), cluster.add()] == ["n4", "n5"]
+        cluster.wait_until_ready()
+        cluster.leave("n4")
+        cluster.wait_until_ready()
+        cluster.wipe("n1")
+    with masterless.LocalCluster(3, data=tmp_path) as cluster:
+        assert cluster.nodes == ("n1", "n2", "n3", "n5")
+        assert cluster.client().get("key").text == "value"
+        assert cluster.add() == "n6"
+
+
+def test_dropped_clients_release_their_connections() -> None:
+    with masterless.LocalCluster(1) as cluster:
+        kept = cluster.client()
+        before = len(os.listdir("/dev/fd"))
+        for _ in range(100):
+            cluster.client().get("key")
+        assert len(os.listdir("/dev/fd")) < before + 10
+    with pytest.raises(RuntimeError):
+        kept.get("key")
+
+
+async def test_ten_thousand_concurrent_puts_survive_a_paused_node() -> None:
+    with masterless.LocalCluster(3) as cluster:
+        async with cluster.async_client() as client, asyncio.timeout(300):
+            cluster.pause("n1")  # Only the first 100 calls may wait for this node.
+            keys = [f"key{number}" for number in range(10_000)]
+            results = await asyncio.gather(*(client.put(key, key) for key in keys))
+            assert [result.key for result in results] == keys
+            assert (await client.get(keys[-1])).text == keys[-1]
+
+
+@pytest.mark.parametrize("topic", ["news", "room/quiz"])
+async def test_subscriptions_leave_a_paused_node(topic: str, tmp_path: Path) -> None:
+    rooms = tmp_path / "echo.py"
+    rooms.write_text(ECHO_ROOM)
+    with masterless.LocalCluster(3, rooms=rooms) as cluster:
+        other = cluster.client("n2", retry_for=30)
+        other.open_room("quiz", "echo")
+        async with (
+            cluster.async_client(timeout=2) as client,
+            client.subscribe(topic, history=True, timeout=30) as awaited,
+        ):
+            with cluster.client(timeout=2).subscribe(topic, history=True, timeout=30) as blocking:
+                cluster.pause("n1")
+                other.publish("news", "1")
+                other.call_room("quiz", 1, idempotent=True)
+                messages = await asyncio.gather(anext(awaited), asyncio.to_thread(next, blocking))
+        assert [(message.json(), message.gap) for message in messages] == [(1, True)] * 2

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from pathlib import Path
+from time import monotonic
 from typing import Any
 
 import pytest
@@ -20,18 +21,18 @@ from tests.api.fake_node import N1, FakeNode, window
 
 @asynccontextmanager
 async def subscribe(
-    client_class: type, addresses: list[str], tls: Any
+    client_class: type, addresses: list[str], tls: Any, **options: Any
 ) -> AsyncGenerator[Callable[[], Awaitable[Message]]]:
     """Provide a function that returns the next message of the topic "t"."""
     if client_class is AsyncClient:
         async with (
-            AsyncClient(addresses, tls=tls) as client,
+            AsyncClient(addresses, tls=tls, **options) as client,
             client.subscribe("t", timeout=0.05) as messages,
         ):
             yield messages.__anext__
     else:
         with (
-            Client(addresses, tls=tls) as client,
+            Client(addresses, tls=tls, **options) as client,
             await asyncio.to_thread(client.subscribe, "t", timeout=0.05) as messages,
         ):
             yield lambda: asyncio.to_thread(next, messages)
@@ -103,3 +104,56 @@ async def test_subscriptions_do_not_exhaust_the_connections_of_an_async_client()
             with pytest.raises(RequestError) as raised:
                 await client.request("GET", "/no-such-path")
         assert raised.value.status == 404
+
+
+@asynccontextmanager
+async def silent_stream(head: bytes) -> AsyncGenerator[str]:
+    """Provide a server that starts a stream, and then sends nothing."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n" + head + b"\r\n")
+        with closing(writer):
+            await reader.read()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        await asyncio.sleep(0.05)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("client_class", [Client, AsyncClient])
+@pytest.mark.parametrize("first", ["hung", "quiet", "earlier release"])
+async def test_subscription_leaves_only_a_hung_node(client_class: type, first: str) -> None:
+    servers = {
+        "hung": silent_stream(b"X-Masterless-Heartbeat: 1\r\n"),
+        "quiet": window(FakeNode()),
+        "earlier release": silent_stream(b""),
+    }
+    second, received = FakeNode(), []
+    async with (
+        servers[first] as a,
+        window(second) as b,
+        subscribe(client_class, [a, b], False, timeout=2) as receive,
+    ):
+        deadline = monotonic() + (30 if first == "hung" else 5)
+        while not received and monotonic() < deadline:
+            publish(second, 1)
+            with suppress(TimeoutError):
+                received.append((await receive()).gap)
+    assert received == ([True] if first == "hung" else [])
+
+
+@pytest.mark.slow
+async def test_heartbeats_neither_extend_the_timeout_nor_reach_other_subscribers() -> None:
+    node = FakeNode()
+    async with window(node) as address, AsyncClient(address) as client:
+        host, _, port = address.partition(":")
+        reader, writer = await asyncio.open_connection(host, int(port))
+        writer.write(f"GET /topics/t HTTP/1.0\r\nHost: {address}\r\n\r\n".encode())
+        await reader.readuntil(b"\r\n\r\n")
+        async with client.subscribe("t", timeout=1.5) as messages:
+            with pytest.raises(TimeoutError):
+                await anext(messages)
+        publish(node, 1)
+        assert (await reader.readline()).startswith(b"{")
+        writer.close()

@@ -320,3 +320,17 @@ def test_a_merged_duplicate_is_reported_once() -> None:
     shown = "\n".join(paint(scene_at(HEALED, twins), 200, 55).lines())
     stopped = re.findall(r" n\d stopped (\w+ \w+|\S+)", shown)
     assert set(stopped) == {"a duplicate"}
+
+
+@pytest.mark.parametrize("state", ["failed", "starting"])
+@pytest.mark.parametrize("has_instance", [True, False])
+def test_unknown_start_time_is_not_drawn_as_a_duration(state: str, has_instance: bool) -> None:
+    calm = scene("calm")
+    rooms = calm.view.rooms
+    room = rooms.by_name[calm.room]
+    places = (replace(room.places[0], state=state, since=0),) if has_instance else ()
+    by_name = {room.name: replace(room, places=places, since=0)}
+    view = replace(calm.view, rooms=replace(rooms, by_name=by_name))
+    frame = paint(replace(calm, view=view), 120, 36)
+    assert room.name in text(frame)
+    assert str(calm.now // (86_400 * SECOND)) not in text(frame).replace(",", "")
