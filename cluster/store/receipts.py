@@ -22,8 +22,9 @@ before either has the other's receipt. `cluster.store.versions.merge` resolves t
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from hashlib import blake2b
+from operator import attrgetter
 from typing import Annotated, Final
 
 import msgspec
@@ -77,6 +78,9 @@ Receipts = Annotated[tuple[Receipt, ...], Meta(max_length=4_096)]
 """The receipts of a record, oldest first."""
 Dot = tuple[str, int]
 
+_write_of: Final = attrgetter("write")
+_is_repeated: Final = attrgetter("repeated")
+
 
 def issue_receipt(receipts: Receipts, write_id: WriteId, dot: Dot, now: int) -> Receipt:
     """Return the receipt for an attempt that is applied to a record with `receipts`."""
@@ -84,8 +88,10 @@ def issue_receipt(receipts: Receipts, write_id: WriteId, dot: Dot, now: int) -> 
     return Receipt(serial, *dot, write_id.write, now, write_id.age_us > 0)
 
 
-def find_receipts(receipts: Iterable[Receipt], write_id: WriteId) -> Receipts:
+def find_receipts(receipts: Receipts, write_id: WriteId) -> Receipts:
     """Return the receipts of a write. They are marked as repeated if this attempt is a repeat."""
+    if write_id.write not in map(_write_of, receipts):
+        return ()
     return tuple(
         replace(receipt, repeated=True) if write_id.age_us else receipt
         for receipt in receipts
@@ -97,6 +103,8 @@ def join_receipts(a: Receipts, b: Receipts) -> Receipts:
     """Return the receipts that are in `a` or in `b`."""
     if not b or a == b:
         return a
+    if not a or a[-1].serial < b[0].serial:
+        return a + b
     joined = {(r.write, r.actor, r.counter): r for r in a}
     for receipt in b:
         attempt = receipt.write, receipt.actor, receipt.counter
@@ -106,10 +114,21 @@ def join_receipts(a: Receipts, b: Receipts) -> Receipts:
     return tuple(sorted(joined.values()))
 
 
+def is_one_write_later(new: Receipts, old: Receipts) -> bool:
+    """Return whether `new` is the result of adding one receipt to `old` and trimming it."""
+    earlier = new[:-1]
+    return earlier == old or (
+        len(new) == RECEIPTS_MAX and earlier == old[1:] and not old[0].repeated
+    )
+
+
 def trim_receipts(receipts: Receipts, live: Collection[Dot] = ()) -> Receipts:
     """Drop the oldest receipts that exceed the limits, except those of the versions in `live`."""
     if len(receipts) <= RECEIPTS_MAX:
         return receipts
+    if not any(map(_is_repeated, receipts)):  # This is the common case.
+        oldest = [r for r in receipts[:-RECEIPTS_MAX] if (r.actor, r.counter) in live]
+        return (*oldest, *receipts[-RECEIPTS_MAX:])
     repeated = {r.write for r in receipts if r.repeated}
     free = {False: RECEIPTS_MAX, True: REPEAT_RECEIPTS_MAX}
     kept: list[Receipt] = []
@@ -134,14 +153,17 @@ class ReceiptArchive:
         """Archive the receipts that a key's record lost in a change from `before` to `after`."""
         if len(before) < RECEIPTS_MAX:
             return
-        kept = {receipt.write for receipt in after}
-        dropped = {receipt.write: receipt for receipt in before if receipt.write not in kept}
+        dropped = before[:1]
+        if before[1:] != after[:-1]:
+            kept = set(map(_write_of, after))
+            dropped = tuple(receipt for receipt in before if receipt.write not in kept)
         if not dropped:
             return
         archived = self._keys.setdefault(key, OrderedDict())
         self._keys.move_to_end(key)
-        self._count += sum(write not in archived for write in dropped)
-        archived.update(dropped)
+        for receipt in dropped:
+            self._count += receipt.write not in archived
+            archived[receipt.write] = receipt
         while self._count > ARCHIVED_RECEIPTS_MAX:
             oldest_key, oldest = next(iter(self._keys.items()))
             oldest.popitem(last=False)

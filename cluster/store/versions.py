@@ -23,7 +23,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from cluster.store.receipts import Receipts, join_receipts, trim_receipts
+from cluster.store.receipts import Receipts, is_one_write_later, join_receipts, trim_receipts
 
 TYPED_PREFIX: Final = "application/vnd.masterless."
 """Prefix of the content types of typed values (`cluster.store.crdt`)."""
@@ -106,7 +106,9 @@ def merge(a: Versions, b: Versions) -> Versions:
     if a == b:
         return a
     if _replaces(b, a):
-        return with_receipts(b, a.receipts) if a.receipts else b
+        if not a.receipts or is_one_write_later(b.receipts, a.receipts):
+            return b
+        return with_receipts(b, a.receipts)
     dots_a = {(s.actor, s.counter) for s in a.siblings}
     dots_b = {(s.actor, s.counter) for s in b.siblings}
     kept = [s for s in a.siblings if (s.actor, s.counter) in dots_b or not _covers(b.context, s)]

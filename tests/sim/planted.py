@@ -1,4 +1,4 @@
-"""Seven bugs that `test_planted` injects to check that the simulator detects them.
+"""Eight bugs that `test_planted` injects to check that the simulator detects them.
 
 Each context manager patches one protocol function. The product has no switch for any of them.
 """
@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from cluster.api import routes_kv
 from cluster.membership.members import MemberState, NodeId, supersedes
 from cluster.membership.membership import Membership
 from cluster.membership.suspicion import Suspicions
@@ -117,4 +118,12 @@ def hint_dropped_on_restart() -> Generator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Hints, "load", forgetful)
+        yield
+
+
+@contextmanager
+def write_identifiers_ignored() -> Generator[None]:
+    """Treat each attempt that a client sends as a new write."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(routes_kv, "parse_write_id", lambda *_request: None)
         yield

@@ -1,4 +1,4 @@
-"""Tests that the simulator detects seven injected bugs.
+"""Tests that the simulator detects eight injected bugs.
 
 The seed that detects a bug must pass without it, which rules out false positives.
 """
@@ -32,6 +32,7 @@ Plant = Callable[[], AbstractContextManager[None]]
         (planted.update_forwarded_twice, "pauses", "exact", 3),
         (planted.refused_connection_means_nothing, "kills", "detection", 6),
         (planted.hint_dropped_on_restart, "hell", "liveness", 2),
+        (planted.write_identifiers_ignored, "pauses", "once", 2),
     ],
 )
 def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
@@ -47,3 +48,13 @@ def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
             assert well.broken is None, f"seed {seed}: {well.broken}"
             return
     pytest.fail(f"not found within {SEEDS_MAX} seeds of {faults}")
+
+
+@pytest.mark.slow
+def test_write_that_a_majority_cluster_applies_twice_is_detected() -> None:
+    options = draw_options(2, "pauses", 30 * SECOND, majority=True)
+    with planted.write_identifiers_ignored():
+        broken = run_trial(options).broken
+    assert broken is not None
+    assert broken.code == "not-linearizable"
+    assert run_trial(options).broken is None
