@@ -78,9 +78,8 @@ class Datagrams(asyncio.DatagramProtocol):
                 self._receiver.rejected("cut", to or address, OUTGOING_CUT)
                 return
             if faults.should_drop(to, address):
-                self._receiver.rejected(
-                    "loss", to or address, "outgoing packet dropped by injected loss"
-                )
+                detail = "outgoing packet dropped by injected loss"
+                self._receiver.rejected("loss", to or address, detail)
                 return
             delay_us = faults.delay_for_packet_us(to, address, stream=False)
             if delay_us:
@@ -90,9 +89,8 @@ class Datagrams(asyncio.DatagramProtocol):
         self._put(data, destination, to)
 
     def _put(self, data: bytes, destination: tuple[str, int], to: NodeId) -> None:
-        self._put_sealed(
-            data if self._seal is None else self._seal.seal(data, destination, to), destination
-        )
+        sealed = data if self._seal is None else self._seal.seal(data, destination, to)
+        self._put_sealed(sealed, destination)
 
     def _put_sealed(self, data: bytes, destination: tuple[str, int]) -> None:
         transport = self._transport
@@ -135,9 +133,8 @@ class Datagrams(asyncio.DatagramProtocol):
             if plaintext is None:
                 return
             if len(plaintext) > PACKET_BYTES_MAX:
-                receiver.rejected(
-                    "oversized", source, f"the datagram is too large ({len(data)} bytes)"
-                )
+                detail = f"the datagram is too large ({len(data)} bytes)"
+                receiver.rejected("oversized", source, detail)
                 return
             packet = decode(plaintext)
         except SealError as error:
@@ -157,9 +154,8 @@ class Datagrams(asyncio.DatagramProtocol):
                 receiver.rejected("cut", packet.sender or source, INCOMING_CUT)
                 return
             if faults.should_drop(packet.sender, source):
-                receiver.rejected(
-                    "loss", packet.sender or source, "incoming packet dropped by injected loss"
-                )
+                detail = "incoming packet dropped by injected loss"
+                receiver.rejected("loss", packet.sender or source, detail)
                 return
         receiver.datagram_from(packet.sender, source)
         receiver.arrived([Received(packet, source, len(data))])

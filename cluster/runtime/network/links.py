@@ -255,9 +255,8 @@ class PeerLinks:
             stream, received = await self._dialler.connect(peer)
         except OSError as error:
             reason = "refused" if isinstance(error, ConnectionRefusedError) else "timeout"
-            self._on_dial_failed(
-                peer, reason, _DIAL_ERRORS.get(error.errno, ""), check_only=check_only
-            )
+            code = _DIAL_ERRORS.get(error.errno, "")
+            self._on_dial_failed(peer, reason, code, check_only=check_only)
         except Exception:
             # A dial changes no state of the node, so the node can continue.
             LOG.exception("could not connect to %s because of an internal error:", peer.address)
