@@ -151,9 +151,9 @@ class Drill:
 
     async def _counts(self, names: tuple[str, ...] = NODES) -> tuple[int, int]:
         """Return the number of calls, and of failed calls, since the nodes booted."""
-        replies = [await self._nodes[name].does("tuple_to_list(depot:counts())") for name in names]
-        calls, failed = map(sum, zip(*map(json.loads, replies), strict=True))
-        return calls, failed
+        replies = [await self._nodes[name].does("depot:counts()") for name in names]
+        pairs = [reply.strip("{}").split(",") for reply in replies]
+        return sum(int(calls) for calls, _ in pairs), sum(int(failed) for _, failed in pairs)
 
     async def _has_strangers(self) -> bool:
         return {await node.does("depot:strangers()") for node in self._nodes.values()} != {"[]"}

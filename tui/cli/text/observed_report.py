@@ -13,6 +13,7 @@ from msgspec import Struct
 from cluster.membership.members import NodeId, natural_order
 from cluster.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 from tui.status.state.observed import (
+    NOT_INSPECTED,
     agreement_text,
     availability,
     count_of,
@@ -141,7 +142,7 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
     state = availability(view, now, layout)
     parts = [
         f"{count_of(len(layout.ends), terms.range)} with {count_of(layout.replicas, terms.replica)} each",
-        agreement_text(ring),
+        agreement_text(ring) if state.is_known else NOT_INSPECTED,
     ]
     if layout.quorum and state.critical.ranges:
         parts.append(f"{percent(state.critical.fraction)} below {terms.quorum}")

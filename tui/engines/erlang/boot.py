@@ -24,7 +24,7 @@ from tui.view.format import joined
 
 BOOT_WAIT_S: Final = 10.0
 """Seconds to stay disconnected from a booting node whose progress no peer can read."""
-_REASON: Final = "masterless stays disconnected during a boot, so that no hash ring adds it"
+_REASON: Final = "masterless connects after the boot, so that no hash ring adds it"
 
 
 class BootingError(ErlangError):
@@ -33,7 +33,7 @@ class BootingError(ErlangError):
     default_kind = "would-harm"
 
     def __init__(self, node: str) -> None:
-        super().__init__(f"{node} is booting; {_REASON}", short=f"{node} is booting")
+        super().__init__(f"{node} has just started; {_REASON}", short=f"{node} has just started")
 
 
 class BootProgress(NamedTuple):
@@ -115,18 +115,22 @@ class BootGate:
         )
 
 
-def find_booting_nodes(booting: Mapping[NodeId, BootProgress | None]) -> Iterator[Finding]:
-    """Yield an alarm for each boot that takes too long, and a notice that names all booting nodes."""
+def find_booting_nodes(
+    booting: Mapping[NodeId, BootProgress | None], *, others_respond: bool
+) -> Iterator[Finding]:
+    """Yield an alarm for each boot that takes too long, and a finding that names all booting nodes.
+    That finding is an alarm only if the cluster's health is unknown, because no node responds.
+    """
     for name, progress in sorted(booting.items()):
         if progress is not None and progress.uptime_s * 1_000_000 >= READY_US:
             yield from (starting_application_finding(each, [name]) for each in progress.starting)
     if names := sorted(booting):
         yield Finding(
-            OUT_OF_REACH,
-            f"{joined(names)} {'is' if len(names) == 1 else 'are'} booting",
+            OUT_OF_REACH if others_respond else "nobody-reports",
+            f"{joined(names)} {'has' if len(names) == 1 else 'have'} just started",
             _REASON,
             tuple(names),
-            alarm=False,
-            short_cause="masterless connects after the boot",
+            alarm=not others_respond,
+            short_cause="masterless waits for the boot",
             subcode="booting",
         )

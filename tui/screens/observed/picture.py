@@ -34,6 +34,7 @@ from tui.screens.panels.cluster_picture import (
 )
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.status.state.observed import (
+    NOT_INSPECTED,
     KeyPlacement,
     RingAvailability,
     agreement_text,
@@ -163,6 +164,8 @@ def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> tu
     glyphs, terms = SETS[scene.glyphs], ring.layout.terms
     if not ring.layout.ends:
         return [f"no {plural(terms.range)}"], "warn"
+    if not state.is_known:
+        return [NOT_INSPECTED], "muted"
     side = side_text(scene, state.side)
     if state.critical.ranges:
         share = f"{glyphs.dead} {percent(state.critical.fraction)}"
@@ -240,6 +243,8 @@ def _drawing(
 
     lit = _owned_parts(layout, scene.selected) if scene.selected in owned else None
     arcs, _ = partition_arcs(part_health(layout, state.live, PARTS), lit, _is_shaped(scene))
+    if not state.is_known:
+        arcs = (Arc("muted"),) * PARTS
     pin = None
     if marked is not None:
         turn = (marked.position - layout.lowest) / ring_size(layout) % 1.0
@@ -308,6 +313,8 @@ def _legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[S
     if len(rings) > 1:
         key = [("v ", "accent")] if scene.takes_keys else []
         entries.append([*key, (f"{rings.index(ring) + 1} of {len(rings)}", "muted")])
+    if not state.is_known:
+        return [*entries, [("last known layout", "muted")]]
     if state.side:
         entries.append([(f"for requests {side_text(scene, state.side)}", "warn")])
     arcs, _ = partition_arcs(tuple(Health), None, _is_shaped(scene))

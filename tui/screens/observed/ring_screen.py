@@ -25,6 +25,7 @@ from tui.screens.panels.parts import rows_around
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import (
+    NOT_INSPECTED,
     RingAvailability,
     agreement_text,
     count_of,
@@ -219,6 +220,7 @@ def paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> No
     absent = " (unreachable)" if state.side else " (down)"
     owners = ", ".join(labels[n] + absent * (n in state.down) for n in marked.owners) or "none"
     summary = f"{live} of {len(marked.owners)} up {side_text(scene, state.side)}".rstrip()
+    summary = summary if state.is_known else NOT_INSPECTED
     summary += f"; {terms.quorum} needs {layout.quorum}" if layout.quorum else ""
     lines: list[Cell] = []
     if scene.partition is None and function is not None:

@@ -29,6 +29,7 @@ from tui.screens.panels.members_table import (
 )
 from tui.screens.panels.parts import filtered_nodes, hidden, paint_master_mark
 from tui.status.state.agreement import is_live
+from tui.status.state.observed import NOT_INSPECTED, is_uninspected
 from tui.status.state.system import engine_info
 from tui.view.format import counted, duration
 from tui.view.text_width import text_width
@@ -74,6 +75,8 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
 def _status(members: Members) -> tuple[tuple[str, ...], str]:
     """Return the panel's status text in several lengths, and its colour role."""
     glyphs = SETS[members.scene.glyphs]
+    if is_uninspected(members.scene.view):
+        return (NOT_INSPECTED,), "muted"
     if len(members.judged.parted) > 1:
         return (f"{glyphs.no} {len(members.judged.parted)} sides",), "bad"
     states = [state for state in members.states.values() if state.word != "left"]

@@ -32,7 +32,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.legacy_findings import upgrade
 from tui.status.state.masters import architecture_of, leaders
-from tui.status.state.observed import availability, percent, ring_title
+from tui.status.state.observed import availability, is_uninspected, percent, ring_title
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
 from tui.view.format import joined
@@ -62,7 +62,7 @@ def run_checks(
     reported = [finding for finding in view.troubles if finding.alarm]
     own = _data_loss_alarms(view, now)
     if not judged.observers:
-        return [*reported, *own, _no_reports_alarm(view)]
+        return [*reported, *own, *([] if is_uninspected(view) else [_no_reports_alarm(view)])]
     own += check_network(view, judged)
     own += present(
         check_key_availability(view, judged, now) or check_failing_operations(view, judged, now),

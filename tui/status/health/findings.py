@@ -156,7 +156,11 @@ def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Dra
     """
     reported = case.view.troubles
     # The statement about silent nodes already covers nodes that are out of reach.
-    notices = [t for t in reported if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes)]
+    notices = [
+        t
+        for t in reported
+        if not t.alarm and (t.code != OUT_OF_REACH or not t.nodes or t.subcode == "booting")
+    ]
     # A message about a recent start must not displace the notice that the data might be lost.
     first = [t for t in notices if t.code == "began-empty" and tone == "good"]
     line = [*first, *line[:1], *(t for t in notices if t not in first), *line[1:]]
@@ -165,7 +169,8 @@ def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Dra
         return _Draft(tone, line, int(architecture_of(case.view) != "masterless"))
     if lacking_replicas(case) is None:
         line = _without_replicas(line)
-    return _Draft("bad", [*alarms, *line], len(alarms))
+    is_unknown = all(finding.code == "nobody-reports" for finding in alarms)
+    return _Draft("warn" if is_unknown else "bad", [*alarms, *line], len(alarms))
 
 
 def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:

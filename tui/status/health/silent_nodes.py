@@ -54,6 +54,9 @@ def _external_silent_clause(
     view: ClusterView, now: int, judged: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
+    if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
+        text = _describe_reported_members(judged, silent)  # The adapter's notice follows.
+        return "good", statement("node-silent", text, subcode="booting", nodes=silent)
     if unreachable and {*silent} <= {name for finding in unreachable for name in finding.nodes}:
         members_text, text = (
             _describe_reported_members(judged, silent),

@@ -37,6 +37,7 @@ from tui.status.health.statements import hints_waiting, present, restate, statem
 from tui.status.state.agreement import Agreement, is_live, sides, watched
 from tui.status.state.coverage import Shortfall, common_ring, serves, shortfall, without_replica
 from tui.status.state.masters import architecture_of
+from tui.status.state.observed import is_uninspected
 from tui.status.state.system import engine_info, nodes_not_replicating
 from tui.status.text.event_log import belief_text, fault_text
 from tui.status.text.external_systems import recent_starts_text
@@ -91,6 +92,8 @@ class VerdictContext(NamedTuple):
 def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
     """Return the severity of the cluster's situation and the main messages that describe it."""
     view, now = case.view, case.now
+    if is_uninspected(view):  # The adapter's finding explains why.
+        return "warn", []
     if no_reports := case.alarm("no-reports"):
         return _describe_no_reports(case, no_reports)
     if unconnected := case.alarm("no-peers"):

@@ -30,6 +30,9 @@ from tui.view.memo import Memo
 from tui.view.model import ClusterView, NodeView
 from tui.view.ring_ranges import owners_of, range_at, range_lengths, ring_size
 
+NOT_INSPECTED: Final = "not inspected"
+"""The label that replaces a state while `is_uninspected` is true."""
+
 
 def plural(term: str) -> str:
     """Return the plural of a system's term, such as "copies" or "token ranges"."""
@@ -59,6 +62,13 @@ def skipped_text(check: SkippedCheck, *, brief: bool = False) -> str:
     text = f"Could not check {check.subject}"
     where = f" on {joined(check.nodes)}" if check.nodes else ""
     return text if brief else f"{text}{where}: {check.reason}"
+
+
+def is_uninspected(view: ClusterView) -> bool:
+    """Return whether the adapter has chosen to stay disconnected from the cluster. The state of the
+    nodes is then unknown, and their silence is not an outage.
+    """
+    return any(finding.code == "nobody-reports" for finding in view.troubles)
 
 
 # --- rings -----------------------------------------------------------------------------------------
@@ -108,6 +118,8 @@ class RingAvailability(NamedTuple):
     """The members that aren't serving, or that `side` can't reach."""
     side: tuple[NodeId, ...] = ()
     """The nodes whose view the counts describe. Empty if all running nodes reach each other."""
+    is_known: bool = True
+    """Whether the cluster is being inspected. Otherwise, no owner counts as down."""
 
 
 def range_level(layout: RingLayout, index: int, live: int) -> int:
@@ -129,6 +141,8 @@ def availability(
     result describes the side of the node `seen_from`, or by default the worst side.
     """
     members, judged = frozenset(layout.members), agreement(view, now)
+    if is_uninspected(view):
+        return _availability(layout, members, ())._replace(is_known=False)
     if members.isdisjoint(view.nodes):
         return _availability(layout, members, ())
     idle = out_of_service(view)
@@ -336,7 +350,9 @@ _PROCESS_LISTS: Final = Memo[ProcessList](4)
 def process_list(view: ClusterView, now: int) -> ProcessList:
     judged, processes = agreement(view, now), view.observed.processes
     down = frozenset(
-        name for name, node in view.nodes.items() if not node.connected and not serves(node, judged)
+        name
+        for name, node in view.nodes.items()
+        if not node.connected and not serves(node, judged) and not is_uninspected(view)
     )
     return _PROCESS_LISTS.get(processes, down, lambda: _process_list(processes, down))
 
