@@ -34,7 +34,10 @@ _KIND_OF_POLL_ERROR: Final[dict[PollErrorKind, ErrorKind]] = {
 def inspect(
     addresses: str | Iterable[str], *, token: str = "", tls: bool | SSLContext = False
 ) -> Status:
-    """Query every node of a cluster, and return the cluster's health. Nothing is changed.
+    """Query every node of a cluster, and return the cluster's health.
+
+    Nothing is changed, except that masterless removes its own node name from an Elixir application's
+    hash ring if the ring has added it.
 
     `addresses` are one or more masterless nodes, with `token` and `tls` as for `Client`, or the URL of
     an external system, such as "redis://127.0.0.1:7000". If a problem might be transient, the function

@@ -22,7 +22,7 @@ PollErrorKind = Literal[
 - wrong-protocol: the server is not the kind of system that the address specifies.
 - other-cluster: the node belongs to a different cluster.
 - not-ready: the node is running but can't respond yet, for example because it is loading data.
-- would-harm: the adapter disconnected because its connection affects the application.
+- would-harm: the adapter stays disconnected because its connection could affect the application.
 - other: any other failure.
 """
 NO_SERVER_KINDS: Final[tuple[PollErrorKind, ...]] = (

@@ -70,4 +70,5 @@ def _row(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
     live = state.live[placed.range]
     up = f"{live} of {len(placed.owners)} {side_text(scene, state.side)}".rstrip()
     owners = owners_text(scene, placed.owners, state.down)
-    return (name, "title"), (owners, ""), (up, range_role(ring.layout, placed.range, live))
+    cell = (up, range_role(ring.layout, placed.range, live)) if state.is_known else ("?", "muted")
+    return (name, "title"), (owners, ""), cell

@@ -68,7 +68,11 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
 
     def live(index: int) -> Cell:
         text = f"{state.live[index]} of {len(layout.owners[index])}"
-        return text, range_role(layout, index, state.live[index])
+        return (
+            (text, range_role(layout, index, state.live[index]))
+            if state.is_known
+            else ("?", "muted")
+        )
 
     columns = [
         Column("  range" if layout.hex_digits else "  last position", [*map(name, shown)]),

@@ -14,6 +14,11 @@ from tui.engines.erlang.adapter import ErlangAdapter
 from tui.engines.erlang.boot import parse_boot_progress
 from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.dist.terms import Atom, ErlangRef
+from tui.fold.fold import fold
+from tui.sources.polled import ForeignSource
+from tui.status.health.findings import assess
+from tui.status.state.observed import availability
+from tui.view.model import ClusterView
 
 pytestmark = [
     pytest.mark.real,
@@ -174,6 +179,35 @@ async def test_name_of_an_earlier_inspector_is_reported(application, monkeypatch
     assert (finding.subcode, finding.nodes) == ("ring-owner-inspector", (A,))
     assert f'HashRing.Managed.remove_node({shown}, :"{LEFTOVER}")' in finding.next_step
     assert await node.does(members(ring)) == f"['{A}','{LEFTOVER}']"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cause", ["joined-hash-ring", "booting"])
+async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause):
+    node = await application.node(A, new_ring())
+    source, view = ForeignSource(application.cluster.address(A)), ClusterView()
+    try:
+        async with asyncio.timeout(45):
+            while not view.observed.rings:
+                view = fold(view, await source.look())
+                await asyncio.sleep(0.02)
+            await (
+                application.restart_slowly(node)
+                if cause == "booting"
+                else node.does(new_ring("late"))
+            )
+            while cause not in [finding.subcode for finding in view.troubles]:
+                view = fold(view, await source.look())
+                await asyncio.sleep(0.02)
+    finally:
+        await source.close()
+    state = availability(view, source.polled_at, view.observed.rings[0].layout)
+    assert (state.is_known, state.unserved.ranges) == (False, 0)
+    assessment = assess(view, source.polled_at)
+    assert (assessment.tone, [f.subcode for f in assessment.findings if f.alarm]) == (
+        "warn",
+        [cause],
+    )
 
 
 # --- waiting for a boot ----------------------------------------------------------------------------
