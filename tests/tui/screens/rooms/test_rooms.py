@@ -38,6 +38,7 @@ from tui.screens.rooms.screen import paint, room_detail
 from tui.screens.sheets.help import paint_help
 from tui.status.details.room_lanes import LINGER_US, lanes
 from tui.status.state.agreement import agreement
+from tui.view.format import duration
 from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]
@@ -331,6 +332,8 @@ def test_unknown_start_time_is_not_drawn_as_a_duration(state: str, has_instance:
     places = (replace(room.places[0], state=state, since=0),) if has_instance else ()
     by_name = {room.name: replace(room, places=places, since=0)}
     view = replace(calm.view, rooms=replace(rooms, by_name=by_name))
-    frame = paint(replace(calm, view=view), 120, 36)
-    assert room.name in text(frame)
-    assert str(calm.now // (86_400 * SECOND)) not in text(frame).replace(",", "")
+    for size in SIZES:
+        for selected in (room.name, ""):
+            screen = text(paint(replace(calm, view=view, room=selected), *size))
+            assert room.name in screen
+            assert duration(calm.now) not in screen
