@@ -1,4 +1,7 @@
-"""Cuts links in a cluster that the dashboard didn't start."""
+"""Cuts links in a cluster that the dashboard didn't start, at each end that runs with --allow-faults.
+
+`undo` and exiting revert only the cuts of this dashboard, while `heal` heals every cut in the cluster.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Moves the playback position on a timeline."""
+"""Moves the playback position on a timeline.
+
+A `Player` follows the end of the timeline, is paused at a position, or plays at a chosen speed.
+When playback reaches the end, the player follows a live buffer again, or pauses at the end of a
+recording.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Finds the valid records of a `.rec` file."""
+"""Finds the valid records of a truncated or damaged `.rec` file.
+
+After an invalid record (a wrong checksum, a wrong length or a hole), the scan searches byte by byte for
+the next valid record. Sequence numbers reveal the facts that are missing between two chunks. One
+`FactsLost` fact replaces them, so that the views before and after the gap have different positions.
+Duplicate records, as in a file that was appended to itself, are read only once.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,5 @@
-"""Text output for a running cluster: `inspect --plain`, `demo --plain` and `record`.
-
-These commands build the same cluster view as the dashboard, but print lines of text that suit
-pipes, log files and screen readers.
+"""`inspect --plain` and `demo --plain`, which build the same cluster view as the dashboard, but print
+lines of text that suit pipes, log files and screen readers.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Lays out the text output of commands: tables, and lines that fit the terminal."""
+"""Lays out the output of commands: tables, lines that fit the terminal, times and JSON."""
 
 from __future__ import annotations
 

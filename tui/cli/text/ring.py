@@ -1,4 +1,4 @@
-"""Text and JSON output of `ring` for an external system with named rings."""
+"""Text and JSON output of `ring`, including the named rings of an external system."""
 
 from __future__ import annotations
 

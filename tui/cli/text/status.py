@@ -1,7 +1,4 @@
-"""Text and JSON output of `status`, `members`, `ring` and `--plain`, computed from a cluster view.
-
-Scripts depend on the field names of the JSON output. The text is meant for people and can change.
-"""
+"""Text output of `status`. The text is meant for people, and can change."""
 
 from __future__ import annotations
 
