@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import port
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
-from tui.cli.options import add_appearance, appearance_of
+from tui.cli.options import add_appearance, appearance_from_args
 from tui.cli.output import say, show, warn
 from tui.cli.parser import Commands, run_async
 
@@ -72,7 +72,7 @@ def open_presenter_view(args: argparse.Namespace) -> int:
             "the URL in a browser.",
             EXIT_USAGE,
         )
-    app = PresenterApp(line, appearance_of(args))
+    app = PresenterApp(line, appearance_from_args(args))
     code = app.run()
     if app.exit_reason:
         raise CommandError(app.exit_reason, EXIT_UNREACHABLE)
@@ -400,7 +400,7 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
         )
     performance = Performance(deck, backend)
     cli_files.attach_fallback(deck, performance)
-    app = StageApp(performance, StageOptions(appearance_of(args), start, args.seed))
+    app = StageApp(performance, StageOptions(appearance_from_args(args), start, args.seed))
     leave_on_signal(app.leave)
     notes = await serve_notes(app, args)
     if args.rehearse is None:  # A recording belongs to one version of the deck.
@@ -549,5 +549,5 @@ async def _watch_overlay(args: argparse.Namespace) -> int:
         raise CommandError(str(error), EXIT_FAILURE) from error
     from talk.stage.app import OverlayApp
 
-    await OverlayApp(film, initial_appearance(appearance_of(args), os.environ)).run_async()
+    await OverlayApp(film, initial_appearance(appearance_from_args(args), os.environ)).run_async()
     return EXIT_OK

@@ -155,11 +155,11 @@ def fit_actions(
     actions: Sequence[FooterAction],
     width: int,
     gap: int = 3,
-    spell: Callable[[str], str] = lambda cap: cap,
+    format_key: Callable[[str], str] = lambda cap: cap,
 ) -> list[tuple[FooterAction, str]]:
     """Return the actions that fit in `width` columns, each with its longest label that fits.
 
-    `gap` is the number of columns between two actions. `spell` converts a key's name, such as "↑↓",
+    `gap` is the number of columns between two actions. `format_key` converts a key's name, such as "↑↓",
     to the current glyph set.
     """
     room = width + gap
@@ -171,7 +171,7 @@ def fit_actions(
         if index in labels:
             cost = len(label) - len(labels[index])
         else:
-            cost = len(spell(actions[index].cap)) + 1 + len(label) + gap
+            cost = len(format_key(actions[index].cap)) + 1 + len(label) + gap
         if cost <= room:
             room -= cost
             labels[index] = label

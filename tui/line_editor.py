@@ -26,11 +26,11 @@ class TypedLine(Struct, frozen=True):
     text: str = ""
     cursor: int = 0
     """Number of characters before the cursor."""
-    offered: tuple[str, ...] = ()
+    completions: tuple[str, ...] = ()
     """The possible completions of the text."""
-    place: int = -1
+    completion_index: int = -1
     """Index of the completion that Tab has selected, or -1 for none."""
-    back: int = 0
+    history_index: int = 0
     """Position in the history, counted back from the newest entry."""
     draft: str = ""
     """The text that was typed before the user started browsing the history."""
@@ -85,26 +85,32 @@ def browse_history(line: TypedLine, history: list[str], step: int) -> TypedLine:
     """Replace the line with an older (`step` is 1) or newer (`step` is -1) history entry, and
     return the result. Moving past the newest entry restores the text that the user was typing.
     """
-    back = min(max(line.back + step, 0), len(history))
-    if back == line.back:
+    back = min(max(line.history_index + step, 0), len(history))
+    if back == line.history_index:
         return line
-    draft = line.text if line.back == 0 else line.draft
+    draft = line.text if line.history_index == 0 else line.draft
     text = history[-back] if back else draft
-    return TypedLine(line.kind, text, len(text), back=back, draft=draft)
+    return TypedLine(line.kind, text, len(text), history_index=back, draft=draft)
 
 
 def cycle_completion(line: TypedLine, offered: tuple[str, ...], step: int) -> TypedLine:
     """Return the line with the next (1) or previous (-1) completion, wrapping around at the ends."""
-    if line.place >= 0:
-        offered = line.offered
+    if line.completion_index >= 0:
+        offered = line.completions
     if not offered:
         return line
-    index = (line.place + step) % len(offered) if line.place >= 0 else 0 if step > 0 else -1
+    index = (
+        (line.completion_index + step) % len(offered)
+        if line.completion_index >= 0
+        else 0
+        if step > 0
+        else -1
+    )
     index %= len(offered)
     text = offered[index]
     if len(offered) == 1:  # A unique completion is accepted, and the next argument can follow.
         return TypedLine(line.kind, f"{text} ", len(text) + 1)
-    return replace(line, text=text, cursor=len(text), offered=offered, place=index)
+    return replace(line, text=text, cursor=len(text), completions=offered, completion_index=index)
 
 
 Completer = Callable[[str], tuple[str, ...]]
@@ -119,10 +125,10 @@ taken over the terminal.
 class LineEditor:
     """Edits one line at a time, and keeps a history for each kind of line."""
 
-    def __init__(self, offer: Completer) -> None:
+    def __init__(self, completer: Completer) -> None:
         self.line: TypedLine | None = None
         self.history: dict[LineKind, list[str]] = {":": [], "/": []}
-        self._offer = offer
+        self._offer = completer
 
     def open(self, kind: LineKind, text: str = "") -> None:
         self._show(TypedLine(kind, text, len(text)))
@@ -155,8 +161,8 @@ class LineEditor:
         return self._offer(line.text) if line.kind == ":" else ()
 
     def _show(self, line: TypedLine | None) -> None:
-        if line is not None and line.place < 0:
-            line = replace(line, offered=self._completions(line))
+        if line is not None and line.completion_index < 0:
+            line = replace(line, completions=self._completions(line))
         self.line = line
 
     def _remember(self, line: TypedLine) -> None:

@@ -79,7 +79,7 @@ class _LessonLoop:
     def __init__(self, app: TutorialApp) -> None:
         self._app = app
 
-    async def run(self, take: FactSink) -> None:  # noqa: ARG002
+    async def run(self, sink: FactSink) -> None:  # noqa: ARG002
         await self._app.run_sessions()
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
-from tui.cli.options import add_appearance, appearance_of
+from tui.cli.options import add_appearance, appearance_from_args
 from tui.cli.output import say, stream, warn
 from tui.cli.parser import Commands, run_async
 from tui.terminal import can_draw
@@ -65,7 +65,7 @@ def learn(args: argparse.Namespace) -> int:
     if not can_draw():
         message = f"a lesson needs a terminal. To read it in a browser, run `{args.prog} learn --export lessons.html`."
         raise CommandError(message, EXIT_USAGE)
-    appearance = appearance_of(args)
+    appearance = appearance_from_args(args)
     return run_tutorial(appearance, lambda: _run_demo(appearance), lessons, chosen)
 
 

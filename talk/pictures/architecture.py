@@ -244,7 +244,7 @@ def _paint_partial_views(grid: _Grid) -> str:
     active = (5, 11, 17)
     dots = DotRaster(box.width, box.height)
     for first, second in pairwise(order):
-        dots.line(points[first], points[second], ink_index(Ink("thread")), every=2.0)
+        dots.line(points[first], points[second], ink_index(Ink("thread")), spacing=2.0)
     for peer in active:
         dots.line(points[0], points[peer], ink_index(Ink("accent", bold=True)), rank=1)
     dots.onto(grid.frame, box.x, box.y, grid.scene.glyphs)

@@ -36,8 +36,8 @@ class HallSite(Site):
         self._handover = handover
         self._reader_task: asyncio.Task[None] | None = None
 
-    async def end(self, why: str = "") -> None:
-        await super().end(why)
+    async def end(self, reason: str = "") -> None:
+        await super().end(reason)
         if self._reader_task is not None:
             self._reader_task.cancel()
 

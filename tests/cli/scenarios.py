@@ -56,7 +56,7 @@ def called(*words: str) -> argparse.Namespace:
 
 
 def stage_reply(spec: FlowSpec, node: str, index: int, **row: int) -> dict[str, Any]:
-    """Return the HTTP response of the node that runs one stage."""
+    """Return the HTTP response of a node that runs one stage of a pipeline."""
     figures = dict.fromkeys(
         ["queue", "longest", "limit", "entered", "left", "refused", "lost", "waiting", "waited_us", "asked", "granted", "p50_us", "p99_us"], 0
     )  # fmt: skip
@@ -74,7 +74,7 @@ FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
 
 
 def incidents_at(at: int, tell: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
-    """Return the incident report at one moment of a scenario, without facts from a lab."""
+    """Return the incident report at one moment of a scenario, without the facts about injected faults."""
     facts = [f for f in tell() if f.at <= at and f.node not in (LAB, OBSERVER)]
     return incidents(NodeRecords(facts, FIVE, [], {}), at)
 

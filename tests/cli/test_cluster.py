@@ -189,7 +189,9 @@ def test_room_is_reachable_from_any_node_and_listed_on_its_host(
     crashed = run("room", at, "friday", "call", '{"crash": {}}')
     assert (crashed.returncode, crashed.stdout) == (1, b"")
     assert b"friday" in crashed.stderr
-    told = run_json("room", other, "friday")  # A new process, which uses the cached table.
+    told = run_json(
+        "room", other, "friday"
+    )  # The command runs in a new process, which uses the cached table.
     assert told["reply"]["scores"] == {"ada": 10}
     assert told["token"]["number"] == 2
     found = run_json("rooms", other)

@@ -98,7 +98,7 @@ class Checkout:
         )
 
     def interrupt(self) -> None:
-        """Leave the state of an installation that was killed."""
+        """Create the files that an interrupted installation leaves behind."""
         (self.venv / "masterless-installing").touch()
         (self.venv / "masterless-run.lock").unlink()
         (self.venv / "half a package").touch()

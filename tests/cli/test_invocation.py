@@ -74,7 +74,7 @@ except KeyboardInterrupt:
 
 
 def test_ctrl_c_is_not_lost_during_type_inspection() -> None:
-    """msgspec treats an exception at that point as a missing attribute."""
+    """While msgspec inspects a type, it treats any exception as a missing attribute."""
     command = [sys.executable, "-c", INTERRUPTED_WHILE_MSGSPEC_ASKS]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=15, check=False, cwd=ROOT)
     assert ran.stdout == "interrupted\n", ran.stderr
@@ -151,7 +151,7 @@ def test_arguments_after_double_dash_are_not_options(words: str, taken: dict[str
 )
 @pytest.mark.wording
 def test_closed_stdin_gives_a_one_line_error(words: list[str], said: str) -> None:
-    """Cron and some service managers start commands this way."""
+    """Cron and some service managers start commands with standard input closed."""
     closed = ["sh", "-c", 'exec "$@" <&-', "sh", sys.executable, str(ROOT / "masterless.py")]
     ran = subprocess.run([*closed, *words], capture_output=True, text=True, timeout=60, check=False)
     assert (ran.returncode, ran.stderr.count("\n")) == (2, 1), ran.stderr
@@ -192,11 +192,11 @@ def test_unreachable_address_prints_one_line_and_exits_with_3(words: list[str]) 
 
 
 def test_write_without_a_response_has_an_unknown_outcome() -> None:
-    """This resembles a node after SIGSTOP, whose socket accepts data that the node reads later."""
+    """The server resembles a node after SIGSTOP, whose socket accepts data that is read later."""
 
     def told(method: str, at: str) -> str:
         with pytest.raises(CommandError) as refused:
-            send_request(at, method, "/kv/k", b"v", patience_s=0.1)
+            send_request(at, method, "/kv/k", b"v", timeout_s=0.1)
         assert refused.value.code == 3
         assert at in str(refused.value)
         return refused.value.kind
@@ -223,7 +223,7 @@ def test_trickling_response_times_out(begun: bytes) -> None:
         watchdog = threading.Timer(10, given_up.set)
         watchdog.start()
         with pytest.raises(CommandError) as failure:
-            send_request(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot", patience_s=0.2)
+            send_request(f"127.0.0.1:{server.getsockname()[1]}", "GET", "/snapshot", timeout_s=0.2)
         assert failure.value.kind == "hangs"
         assert not given_up.is_set()
         given_up.set()
@@ -327,8 +327,8 @@ def test_slow_command_prints_the_awaited_address_on_a_terminal(
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         where = f"127.0.0.1:{deaf.getsockname()[1]}"
         with http_requests.wait_notice(where), pytest.raises(CommandError):
-            send_request(where, "GET", "/rooms", patience_s=0.3)
+            send_request(where, "GET", "/rooms", timeout_s=0.3)
         assert capsys.readouterr().err.count(where) == 1
         with pytest.raises(CommandError):
-            send_request(where, "GET", "/rooms", patience_s=0.3)
+            send_request(where, "GET", "/rooms", timeout_s=0.3)
         assert capsys.readouterr().err.count(where) == 1

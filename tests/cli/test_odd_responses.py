@@ -1,4 +1,4 @@
-"""Commands end with an error, not a traceback, when a server sends what no node sends."""
+"""Commands exit with an error, not a traceback, when a server sends an invalid response."""
 
 from __future__ import annotations
 

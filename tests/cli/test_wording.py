@@ -108,7 +108,7 @@ def request_errors() -> list[str]:
         address = f"127.0.0.1:{stopped.getsockname()[1]}"
         for method in ("PUT", "GET"):
             with pytest.raises(CommandError) as failure:
-                send_request(address, method, "/kv/k", b"v", patience_s=0.05)
+                send_request(address, method, "/kv/k", b"v", timeout_s=0.05)
             messages.append(str(failure.value))
     with pytest.raises(CommandError) as failure:
         send_request(address, "GET", "/kv/k")

@@ -1,4 +1,4 @@
-"""One fact of every kind."""
+"""An example of every kind of fact."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
 
 
 class FakeHands:
-    """Records what it was asked to do; each act waits for `go`."""
+    """A fault injector that records its requests. Each request waits until `go` is set."""
 
     def __init__(self) -> None:
         self.done: list[str] = []

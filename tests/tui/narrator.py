@@ -56,7 +56,7 @@ START: Final = 1_767_269_640_000_000
 """2026-01-01 12:14:00 UTC, a multiple of every period."""
 
 QUIET: Final = START + 62 * SECOND
-"""Later boots restore keys from their disks."""
+"""Nodes that start after this time restore keys from their data directories."""
 ALIVE, SUSPECT, DEAD_STATE = MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD
 N4: Final = NodeId("n4")
 
@@ -190,7 +190,7 @@ class Teller:
     def believe(
         self, node: NodeId, at: int, claim: Claim, via: Via = "gossip", teller: NodeId | str = ""
     ) -> FactId:
-        """Change one node's belief about another node."""
+        """Change the state that one node records for another node."""
         old = self.beliefs[node].get(claim.name)
         self.beliefs[node][claim.name] = claim
         self.since[node, claim.name] = at
@@ -250,7 +250,7 @@ class Teller:
             self.say(node, at, HintsDelivered(target, given, depth - given))
 
     def depths(self, node: NodeId) -> tuple[HintCount, ...]:
-        """Return the hint counts for a pulse."""
+        """Return the hint counts for a node's periodic metrics."""
         held = self.hints[node].items()
         return tuple(HintCount(t, c, self.oldest[node, t]) for t, c in sorted(held) if c)
 

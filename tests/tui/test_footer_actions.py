@@ -65,8 +65,12 @@ async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() ->
         await see(pilot, lambda: hands.done == ["start n4"])
         app.do("replay")
         player = app.feed.playback.player
-        assert player.spot is not None
-        assert (player.spot.t, player.playing, player.speed_label) == (KILLED - LEAD_US, True, "¼×")
+        assert player.position is not None
+        assert (player.position.t, player.playing, player.speed_label) == (
+            KILLED - LEAD_US,
+            True,
+            "¼×",
+        )
         await pilot.press("L")
         assert app.feed.playback.following
 

@@ -1,4 +1,4 @@
-"""The trace of five simulated nodes, and scenes that show its stories."""
+"""The trace of five simulated nodes, and scenes that show its message sequences."""
 
 from __future__ import annotations
 

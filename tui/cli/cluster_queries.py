@@ -31,7 +31,7 @@ from tui.fold.fold import fold
 from tui.sources.live import is_forwarded, is_reachable
 from tui.view.model import OBSERVER, ClusterView
 
-Ask = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict[str, str], bytes]]
+RequestSender = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict[str, str], bytes]]
 """A function that sends an HTTP request. It takes the address, method, path, body and headers, and
 returns the status, headers and body. It raises an exception if there is no response.
 """
@@ -45,30 +45,35 @@ Answer = TypeVar("Answer")
 
 
 def fetch_cluster_view(
-    ask: Ask, address: str, silence: type[Exception], again: Ask | None = None
+    send: RequestSender,
+    address: str,
+    no_response: type[Exception],
+    retry: RequestSender | None = None,
 ) -> tuple[ClusterView, int]:
     """Query every node, and return the cluster view and the time at which it was taken.
 
-    `silence` is the exception that `ask` raises if there is no response. It propagates only if the
+    `no_response` is the exception that `send` raises if there is no response. It propagates only if the
     node at `address` doesn't respond. The view is empty if the server at `address` is not a node.
-    If `again` is given, it is used to retry unreachable nodes, with a longer timeout, before they
+    If `retry` is given, it is used to retry unreachable nodes, with a longer timeout, before they
     are reported.
     """
-    snapshots, silent = _fetch_snapshots(ask, address, silence)
+    snapshots, silent = _fetch_snapshots(send, address, no_response)
     failing: dict[Address, WindowTried] = {}
     silent = [claim for claim in silent if is_reachable(claim)]
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
-    failures = _fetch_concurrently(_probe_failure, ask, [claim.window for claim in down], silence)
+    failures = _fetch_concurrently(
+        _probe_failure, send, [claim.window for claim in down], no_response
+    )
     stuck = [
         WindowTried(c.name, HANGS)
         for c, failure in zip(down, failures, strict=True)
         if failure == HANGS
     ]
-    if again is not None and missing:
+    if retry is not None and missing:
         sleep(RETRY_DELAY_S)
         failures = _fetch_concurrently(
-            _probe_failure, again, [claim.window for claim in missing], silence
+            _probe_failure, retry, [claim.window for claim in missing], no_response
         )
         failing = {
             claim.window: WindowTried(claim.name, failure)
@@ -76,7 +81,7 @@ def fetch_cluster_view(
             if failure
         }
         # The earlier snapshots are stale after the retries.
-        snapshots, _ = _fetch_snapshots(ask, address, silence, failing)
+        snapshots, _ = _fetch_snapshots(send, address, no_response, failing)
     clock_offsets = [
         ClockCompared(snapshot.fact.node, snapshot.ahead_us)
         for snapshot in snapshots
@@ -91,18 +96,21 @@ def fetch_cluster_view(
 
 
 def _fetch_snapshots(
-    ask: Ask, address: str, no_response: type[Exception], without: Collection[Address] = ()
+    send: RequestSender,
+    address: str,
+    no_response: type[Exception],
+    without: Collection[Address] = (),
 ) -> tuple[list[_Snapshot], list[Claim]]:
     """Fetch a snapshot from every node except those at the addresses in `without`. Return the
     snapshots and the members that did not respond.
     """
-    first = _fetch_snapshot(ask, address)
+    first = _fetch_snapshot(send, address)
     if first is None or not isinstance(first.fact.payload, SnapshotTaken):
         return [first] if first is not None else [], []
     forwarded = is_forwarded(address, first.fact.payload.window)
     claims = [claim for claim in _other_members(first.fact.payload) if claim.window not in without]
     snapshots = _fetch_concurrently(
-        _fetch_snapshot, ask, [claim.window for claim in claims], no_response
+        _fetch_snapshot, send, [claim.window for claim in claims], no_response
     )
     missing = [
         claim
@@ -112,14 +120,14 @@ def _fetch_snapshots(
     return [first, *(snapshot for snapshot in snapshots if snapshot is not None)], missing
 
 
-def _probe_failure(ask: Ask, address: str) -> str:
+def _probe_failure(send: RequestSender, address: str) -> str:
     """Send a health check to a node, and return how the check failed, such as a refused connection.
 
     The result is empty if the node responds. It is also empty if this machine has no route to the
     node.
     """
     try:
-        ask(address, "GET", "/healthz", b"", {})
+        send(address, "GET", "/healthz", b"", {})
     except NoAnswerError as error:
         return error.how
     return ""
@@ -138,21 +146,23 @@ class NodeRecords(NamedTuple):
     """
 
 
-def fetch_failure_history(ask: Ask, address: str, silence: type[Exception]) -> NodeRecords | None:
+def fetch_failure_history(
+    send: RequestSender, address: str, no_response: type[Exception]
+) -> NodeRecords | None:
     """Collect the failure history and a snapshot from every node.
 
-    Return None if the server at `address` is not a node. `silence` is the exception that `ask`
+    Return None if the server at `address` is not a node. `no_response` is the exception that `send`
     raises if there is no response.
     """
-    first = _fetch_own_status(ask, address)
+    first = _fetch_own_status(send, address)
     if first is None:
         return None
     addresses = _http_addresses(first)
     responses = [
-        (first.name, _fetch_history(ask, Address(address))),
+        (first.name, _fetch_history(send, Address(address))),
         *zip(
             addresses,
-            _fetch_concurrently(_fetch_history, ask, list(addresses.values()), silence),
+            _fetch_concurrently(_fetch_history, send, list(addresses.values()), no_response),
             strict=True,
         ),
     ]
@@ -172,35 +182,38 @@ def _causal_order(fact: Fact) -> tuple[int, NodeId, int]:
 
 
 def query_each_node(
-    one: Callable[[Ask, str], Answer], ask: Ask, address: str, silence: type[Exception]
+    query: Callable[[RequestSender, str], Answer],
+    send: RequestSender,
+    address: str,
+    no_response: type[Exception],
 ) -> dict[NodeId, Answer | None]:
-    """Call `one` with the HTTP address of every member, and return the results by node name.
+    """Call `query` with the HTTP address of every member, and return the results by node name.
 
     The result is None for a member that doesn't respond. The mapping is empty if the server at
-    `address` is not a node. `silence` is the exception that `ask` raises if there is no response.
+    `address` is not a node. `no_response` is the exception that `send` raises if there is no response.
     """
-    first = _fetch_own_status(ask, address)
+    first = _fetch_own_status(send, address)
     if first is None:
         return {}
     addresses = _http_addresses(first)
-    results = _fetch_concurrently(one, ask, list(addresses.values()), silence)
-    return {first.name: one(ask, address), **dict(zip(addresses, results, strict=True))}
+    results = _fetch_concurrently(query, send, list(addresses.values()), no_response)
+    return {first.name: query(send, address), **dict(zip(addresses, results, strict=True))}
 
 
-def fetch_peer_addresses(ask: Ask, address: str) -> list[Address]:
+def fetch_peer_addresses(send: RequestSender, address: str) -> list[Address]:
     """Return the HTTP addresses of the other members that the node at `address` knows."""
-    first = _fetch_own_status(ask, address)
+    first = _fetch_own_status(send, address)
     return [] if first is None else [*_http_addresses(first).values()]
 
 
-def unknown_peers(ask: Ask, address: str, peers: Sequence[str]) -> str:
+def unknown_peers(send: RequestSender, address: str, peers: Sequence[str]) -> str:
     """Check that the node at `address` knows every name in `peers`. Return an error message, or an
     empty string if all names are known.
 
     A fault for a misspelled name would silently have no effect. `/fault` itself accepts any name,
     because the launcher sets faults on a new node before that node has discovered its peers.
     """
-    first = _fetch_own_status(ask, address) if peers else None
+    first = _fetch_own_status(send, address) if peers else None
     if first is None:
         return ""
     node_name = first.name
@@ -231,8 +244,8 @@ def _http_addresses(snapshot: SnapshotTaken) -> dict[NodeId, Address]:
 
 
 def _fetch_concurrently(
-    fetch: Callable[[Ask, str], Answer | None],
-    ask: Ask,
+    fetch: Callable[[RequestSender, str], Answer | None],
+    send: RequestSender,
     addresses: Sequence[Address],
     no_response: type[Exception],
 ) -> list[Answer | None]:
@@ -242,7 +255,7 @@ def _fetch_concurrently(
 
     def try_fetch(address: Address) -> Answer | None:
         try:
-            return fetch(ask, address)
+            return fetch(send, address)
         except no_response:
             return None
 
@@ -250,15 +263,15 @@ def _fetch_concurrently(
         return list(pool.map(try_fetch, addresses))
 
 
-def _fetch_history(ask: Ask, address: str) -> list[Fact] | None:
+def _fetch_history(send: RequestSender, address: str) -> list[Fact] | None:
     """Fetch a node's failure history, and append a snapshot of the node's current state. The
     snapshot makes up for old events that the history has discarded.
     """
     try:
-        facts = read_facts(ask(address, "GET", "/record", b"", MESSAGE_PACK)[2])
+        facts = read_facts(send(address, "GET", "/record", b"", MESSAGE_PACK)[2])
     except UNDECODABLE:
         return None
-    last = _fetch_snapshot(ask, address)
+    last = _fetch_snapshot(send, address)
     return [*to_local_time(facts, last.ahead_us), last.fact] if last is not None else None
 
 
@@ -271,17 +284,17 @@ class _Snapshot(NamedTuple):
     """
 
 
-def _fetch_snapshot(ask: Ask, address: str) -> _Snapshot | None:
+def _fetch_snapshot(send: RequestSender, address: str) -> _Snapshot | None:
     try:
-        fact = read_fact(ask(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
+        fact = read_fact(send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
     except UNDECODABLE:
         return None
     ahead_us = significant_offset(fact.at, now())
     return _Snapshot(to_local_time([fact], ahead_us)[0], ahead_us)
 
 
-def _fetch_own_status(ask: Ask, address: str) -> SnapshotTaken | None:
+def _fetch_own_status(send: RequestSender, address: str) -> SnapshotTaken | None:
     """Fetch a node's own snapshot. Return None if the server at `address` is not a node."""
-    snapshot = _fetch_snapshot(ask, address)
+    snapshot = _fetch_snapshot(send, address)
     payload = snapshot.fact.payload if snapshot is not None else None
     return payload if isinstance(payload, SnapshotTaken) else None

@@ -41,11 +41,11 @@ class CommandError(Exception):
     message.
     """
 
-    def __init__(self, sentence: str, code: int, kind: CommandErrorKind | None = None) -> None:
+    def __init__(self, message: str, code: int, kind: CommandErrorKind | None = None) -> None:
         """Create an error with the exit status `code`. If `kind` is omitted, it is derived from the
         exit status.
         """
-        super().__init__(sentence)
+        super().__init__(message)
         self.code = code
         self.kind: CommandErrorKind = kind or _KIND_OF_STATUS.get(code, "failed")
 
@@ -53,21 +53,23 @@ class CommandError(Exception):
 class NoAnswerError(CommandError):
     """Raised when no node responds at an address."""
 
-    def __init__(self, sentence: str, how: str = "", kind: CommandErrorKind | None = None) -> None:
-        """Create the error. `how` is the failure type to record in events: `REFUSES`, `HANGS` or an
+    def __init__(
+        self, message: str, failure_type: str = "", kind: CommandErrorKind | None = None
+    ) -> None:
+        """Create the error. `failure_type` is the failure type to record in events: `REFUSES`, `HANGS` or an
         empty string.
         """
-        super().__init__(sentence, EXIT_UNREACHABLE, kind)
-        self.how = how
+        super().__init__(message, EXIT_UNREACHABLE, kind)
+        self.how = failure_type
 
 
 class NotANodeError(CommandError):
     """Raised when the server at an address is not a masterless node."""
 
-    def __init__(self, at: str) -> None:
+    def __init__(self, address: str) -> None:
         advice = (
             "Use a node's HTTP address, which `up` and `node` print at startup. For another "
-            f"system, add its scheme, as in couchdb://{at} or etcd://{at}."
+            f"system, add its scheme, as in couchdb://{address} or etcd://{address}."
         )
-        message = f"the server at {at} is not a masterless node. {advice}"
+        message = f"the server at {address} is not a masterless node. {advice}"
         super().__init__(message, EXIT_UNREACHABLE, "no-node")

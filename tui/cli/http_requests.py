@@ -50,12 +50,14 @@ CERTIFICATE_FOR_OTHER_ADDRESS: Final = (62, 64)
 
 
 @contextmanager
-def connect(at: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Client]:
+def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Client]:
     """Yield a client for one node. The client doesn't retry, and its errors are raised as
     `CommandError`.
     """
-    if "://" in at:
-        raise CommandError(UNSUPPORTED_SYSTEM_MESSAGE.format(at.partition("://")[0]), EXIT_USAGE)
+    if "://" in address:
+        raise CommandError(
+            UNSUPPORTED_SYSTEM_MESSAGE.format(address.partition("://")[0]), EXIT_USAGE
+        )
     from cluster.api.http_client import is_tls_enabled, read_env_token
     from cluster.client.errors import ClientError
     from cluster.client.sync_client import Client
@@ -63,36 +65,36 @@ def connect(at: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Client]:
 
     try:
         client = Client(
-            at, token=read_env_token(), tls=is_tls_enabled(), timeout=timeout_s, retry_for=0
+            address, token=read_env_token(), tls=is_tls_enabled(), timeout=timeout_s, retry_for=0
         )
     except (SecretError, ValueError) as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     interactive = timeout_s > SHORT_TIMEOUT_S and can_draw(sys.stderr)
     try:
-        with client, wait_notice(at) if interactive else nullcontext():
+        with client, wait_notice(address) if interactive else nullcontext():
             yield client
     except ClientError as error:
-        raise command_error(at, error) from None
+        raise command_error(address, error) from None
 
 
 def send_request(
-    at: str,
+    address: str,
     method: str,
     path: str,
     body: bytes = b"",
     headers: dict[str, str] | None = None,
     *,
-    fine: tuple[int, ...] = (200,),
-    patience_s: float = REQUEST_TIMEOUT_S,
+    ok_statuses: tuple[int, ...] = (200,),
+    timeout_s: float = REQUEST_TIMEOUT_S,
 ) -> tuple[int, dict[str, str], bytes]:
     """Send one HTTP request to a node. Raises `CommandError` unless the response status is listed
-    in `fine`.
+    in `ok_statuses`.
     """
-    with connect(at, patience_s) as client:
-        return client.request(method, path, body, headers, accept=fine)
+    with connect(address, timeout_s) as client:
+        return client.request(method, path, body, headers, accept=ok_statuses)
 
 
-def command_error(at: str, error: ClientError) -> CommandError:
+def command_error(address: str, error: ClientError) -> CommandError:
     """Convert a client error into a `CommandError` with a message and an exit status."""
     from cluster.client.errors import OutcomeUnknownError
     from cluster.client.protocol import GOSSIP_PORT, TransportError
@@ -101,21 +103,23 @@ def command_error(at: str, error: ClientError) -> CommandError:
         return CommandError(str(error), EXIT_UNREACHABLE, "gossip-port")
     if isinstance(error.__cause__, TransportError):
         return _no_response_error(
-            at, error.__cause__, unknown=isinstance(error, OutcomeUnknownError)
+            address, error.__cause__, outcome_unknown=isinstance(error, OutcomeUnknownError)
         )
     if error.kind == "protocol":
-        return NotANodeError(at)
-    message = f"request to {at} failed: {error.code}: {error.detail}"
+        return NotANodeError(address)
+    message = f"request to {address} failed: {error.code}: {error.detail}"
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 
-        advice = f"Run `{PROGRAM} status {at}` to see which nodes are unreachable."
+        advice = f"Run `{PROGRAM} status {address}` to see which nodes are unreachable."
         message = f"{message.rstrip('.')}. {advice}"
     return CommandError(message, EXIT_USAGE if error.status < 500 else EXIT_FAILURE, "rejected")
 
 
-def _no_response_error(at: str, error: TransportError, *, unknown: bool) -> NoAnswerError:
-    """Build the error for a request that got no response. If `unknown` is true, the request might
+def _no_response_error(
+    address: str, error: TransportError, *, outcome_unknown: bool
+) -> NoAnswerError:
+    """Build the error for a request that got no response. If `outcome_unknown` is true, the request might
     still be applied.
     """
     from http.client import HTTPException
@@ -133,50 +137,50 @@ def _no_response_error(at: str, error: TransportError, *, unknown: bool) -> NoAn
         kind = "tls"
         if cause.verify_code == CERTIFICATE_EXPIRED:
             message = (
-                f"the TLS certificate of {at} has expired. Renew the certificate on that node."
+                f"the TLS certificate of {address} has expired. Renew the certificate on that node."
             )
         elif cause.verify_code in CERTIFICATE_FOR_OTHER_ADDRESS:
             message = (
-                f"the TLS certificate of {at} is not valid for this address. Connect with a "
+                f"the TLS certificate of {address} is not valid for this address. Connect with a "
                 "host name or IP address that the certificate lists."
             )
         else:
             message = (
-                f"the TLS certificate of {at} is not trusted. Set SSL_CERT_FILE to the "
+                f"the TLS certificate of {address} is not trusted. Set SSL_CERT_FILE to the "
                 "certificate or its CA."
             )
-    elif unknown:
+    elif outcome_unknown:
         kind = "outcome-unknown"
-        message = (
-            f"no response from {at} ({reason}). The request was sent and might still take effect."
-        )
+        message = f"no response from {address} ({reason}). The request was sent and might still take effect."
     elif isinstance(cause, ResponseTooLongError):
         message = (
-            f"the response from {at} is too long or never ends. Check that this is the HTTP "
+            f"the response from {address} is too long or never ends. Check that this is the HTTP "
             "address of a masterless node."
         )
     elif error.sent and error.kind == "timeout":
         kind = "hangs"
         advice = "The process might be paused or hung. Try the HTTP address of another node."
-        message = f"{at} accepted the connection but did not respond. {advice}"
+        message = f"{address} accepted the connection but did not respond. {advice}"
     elif isinstance(cause, HTTPException):
         ways = (
-            f"For a Redis server, use redis://{at}, and for Cassandra, cassandra://{at}. "
-            f"For a node with TLS, use https://{at}"
+            f"For a Redis server, use redis://{address}, and for Cassandra, cassandra://{address}. "
+            f"For a node with TLS, use https://{address}"
         )
-        message = f"{at} did not send a valid HTTP response ({reason}). {ways}"
+        message = f"{address} did not send a valid HTTP response ({reason}). {ways}"
     elif getattr(cause, "reason", "") in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
-        message = f"the TLS handshake with {at} failed. If the node doesn't use TLS, use http://."
+        message = (
+            f"the TLS handshake with {address} failed. If the node doesn't use TLS, use http://."
+        )
     else:
         message = (
-            f"cannot connect to {at}: {reason}. Check that the node is running and that this is "
+            f"cannot connect to {address}: {reason}. Check that the node is running and that this is "
             "its HTTP address."
         )
     return NoAnswerError(message, failure, kind)
 
 
 def send_command(
-    at: str, method: str, path: str, what: object = None, *, proof: str = "done"
+    address: str, method: str, path: str, command: object = None, *, proof: str = "done"
 ) -> Any:
     """Send a command to a node, and return one field of the JSON response. `proof` is the name of
     that field.
@@ -186,11 +190,13 @@ def send_command(
     """
     import json
 
-    body = send_request(at, method, path, b"" if what is None else json.dumps(what).encode())[2]
+    body = send_request(
+        address, method, path, b"" if command is None else json.dumps(command).encode()
+    )[2]
     try:
         return parse_json(body)[proof]
     except (ValueError, KeyError, TypeError):
-        raise NotANodeError(at) from None
+        raise NotANodeError(address) from None
 
 
 def check_reachable(address: str) -> tuple[str, ...]:
@@ -205,7 +211,7 @@ def check_reachable(address: str) -> tuple[str, ...]:
                 raise NotANodeError(address)
             send_request(address, "GET", "/snapshot")  # Fail early if the access token is rejected.
             return ()
-        view, _ = external_view(address, settle=False)
+        view, _ = external_view(address, wait_if_transient=False)
     return tuple(node.window for node in view.nodes.values() if node.connected and node.window)
 
 
@@ -263,10 +269,10 @@ def cluster_view(address: str) -> Any:
     return view, now
 
 
-def external_view(address: str, *, settle: bool = True) -> Any:
+def external_view(address: str, *, wait_if_transient: bool = True) -> Any:
     """Poll an external system, and return the cluster view and the time of the poll.
 
-    If `settle` is true, keep polling for a few seconds while a problem might be transient.
+    If `wait_if_transient` is true, keep polling for a few seconds while a problem might be transient.
     """
     from cluster.runtime.process import run
     from tui.engines.registry import EngineError
@@ -275,7 +281,9 @@ def external_view(address: str, *, settle: bool = True) -> Any:
     try:
         quiet = nullcontext(lambda: None)
         with wait_notice(address) if can_draw(sys.stderr) else quiet as on_response:
-            result = run(read_cluster(address, SETTLED_S if settle else 0.0, on_response))
+            result = run(
+                read_cluster(address, SETTLED_S if wait_if_transient else 0.0, on_response)
+            )
     except EngineError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     _require_nodes(address, result)
@@ -294,8 +302,8 @@ def _require_nodes(address: str, result: PollResult) -> None:
     raise CommandError(message, EXIT_UNREACHABLE, kind)
 
 
-async def watch_external(address: str, take: Any) -> int:
-    """Poll an external system until Ctrl-C, and call `take` with the view and the time of each
+async def watch_external(address: str, on_view: Any) -> int:
+    """Poll an external system until Ctrl-C, and call `on_view` with the view and the time of each
     poll.
     """
     from contextlib import aclosing
@@ -307,7 +315,7 @@ async def watch_external(address: str, take: Any) -> int:
         async with aclosing(watch_cluster(address)) as results:
             async for result in results:
                 _require_nodes(address, result)
-                take(result.view, result.at)
+                on_view(result.view, result.at)
         return EXIT_OK
     except EngineError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
@@ -332,16 +340,16 @@ class FailoverAddresses:
     stops responding.
     """
 
-    def __init__(self, named: str) -> None:
-        self._addresses = [named]
+    def __init__(self, first_address: str) -> None:
+        self._addresses = [first_address]
 
-    def add(self, windows: Iterable[str]) -> None:
+    def add(self, addresses: Iterable[str]) -> None:
         """Add node addresses to the list of failover candidates."""
-        known = dict.fromkeys([*self._addresses, *filter(None, windows)])
+        known = dict.fromkeys([*self._addresses, *filter(None, addresses)])
         self._addresses = [*known][:FAILOVER_ADDRESSES_MAX]
 
-    def poll(self, one: Callable[[str], Found]) -> Found | CommandError:
-        """Call `one` with each address until a node responds, and return its result.
+    def poll(self, query: Callable[[str], Found]) -> Found | CommandError:
+        """Call `query` with each address until a node responds, and return its result.
 
         The address that responded is tried first next time. If no node responds, the first error is
         returned.
@@ -349,7 +357,7 @@ class FailoverAddresses:
         first_error: CommandError | None = None
         for address in self._addresses:
             try:
-                result = one(address)
+                result = query(address)
             except CommandError as error:
                 if error.code != EXIT_UNREACHABLE:
                     raise
@@ -364,9 +372,9 @@ class FailoverAddresses:
         return first_error
 
 
-def retry_request(at: str, *request: Any) -> tuple[int, dict[str, str], bytes]:
+def retry_request(address: str, *request: Any) -> tuple[int, dict[str, str], bytes]:
     """Retry a request with a longer timeout, in case the node's machine is only overloaded."""
-    return send_request(at, *request, patience_s=RETRY_TIMEOUT_S)
+    return send_request(address, *request, timeout_s=RETRY_TIMEOUT_S)
 
 
 def request_sender(address: str) -> Any:
@@ -376,7 +384,7 @@ def request_sender(address: str) -> Any:
 
     def send(at: str, *request: Any) -> tuple[int, dict[str, str], bytes]:
         return send_request(
-            at, *request, patience_s=REQUEST_TIMEOUT_S if at == address else SHORT_TIMEOUT_S
+            at, *request, timeout_s=REQUEST_TIMEOUT_S if at == address else SHORT_TIMEOUT_S
         )
 
     return send

@@ -44,18 +44,18 @@ DURATION_HELP: Final = "Stop after this many seconds (default: run until interru
 PLAIN_HELP: Final = "Print events as plain text instead of opening the dashboard"
 
 
-def add_address(word: Parser, *, json: bool = False, engines: bool = False) -> None:
+def add_address(parser: Parser, *, json: bool = False, allow_external: bool = False) -> None:
     """Add the ADDRESS argument to a command's parser. If `json` is true, also add `--json`. If
-    `engines` is true, the address may refer to an external system, such as Redis.
+    `allow_external` is true, the address may refer to an external system, such as Redis.
     """
-    word.add_argument(
-        "address", type=address, metavar="ADDRESS", help=WHERE if engines else ADDRESS_HELP
+    parser.add_argument(
+        "address", type=address, metavar="ADDRESS", help=WHERE if allow_external else ADDRESS_HELP
     )
     if json:
-        word.add_argument("--json", action="store_true", help=JSON_HELP)
+        parser.add_argument("--json", action="store_true", help=JSON_HELP)
 
 
-def add_engine_files(word: Parser) -> None:
+def add_engine_files(parser: Parser) -> None:
     """Add the options that specify credential files for external systems, such as Redis. Each file
     name is appended to the cluster address as a query parameter.
     """
@@ -66,8 +66,8 @@ def add_engine_files(word: Parser) -> None:
     for option, by in files.items():
         text = ". ".join(f"{scheme}:// addresses: {file.text}" for scheme, file in by.items())
         names = dict.fromkeys((f"--{next(iter(by.values())).query}", f"--{option}"))
-        word.add_argument(*names, dest=option.replace("-", "_"), metavar="FILE", help=text)
-    run: Run = word.get_default("run")
+        parser.add_argument(*names, dest=option.replace("-", "_"), metavar="FILE", help=text)
+    run: Run = parser.get_default("run")
 
     def with_files(args: argparse.Namespace) -> int:
         from urllib.parse import quote
@@ -85,39 +85,41 @@ def add_engine_files(word: Parser) -> None:
             args.address = f"{args.address}{joint}{file.query}={quote(given)}"
         return run(args)
 
-    word.set_defaults(run=with_files)
+    parser.set_defaults(run=with_files)
 
 
 def _example(scheme: str) -> str:
     return f"{scheme}://{ENGINES[scheme].where}"
 
 
-def add_appearance(word: Parser) -> None:
+def add_appearance(parser: Parser) -> None:
     """Add `--theme`, `--glyphs` and `--reduced-motion` to a command that opens a dashboard."""
-    word.add_argument(
+    parser.add_argument(
         "--theme",
         choices=THEMES,
         metavar="NAME",
         help=f"Colour theme: {', '.join(THEMES)} (default: dark, or light on a light terminal)",
     )
-    word.add_argument(
+    parser.add_argument(
         "--glyphs",
         choices=GLYPHS,
         metavar="SET",
         help=f"Character set for charts and symbols: {', '.join(GLYPHS)} (default: unicode)",
     )
-    word.add_argument(
+    parser.add_argument(
         "--reduced-motion",
         action="store_true",
         help="Disable animations and update metrics only once per second",
     )
 
 
-def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceOptions:
+def appearance_from_args(
+    args: argparse.Namespace, *, query_terminal: bool = True
+) -> AppearanceOptions:
     """Return the dashboard's appearance, as set by the command-line options and the user's
     settings.
 
-    If `here` is true, the defaults are detected by querying this terminal. The dashboard's modules
+    If `query_terminal` is true, the defaults are detected by querying this terminal. The dashboard's modules
     are imported during the wait for the terminal's response.
     """
     from tui.cli.settings import settings
@@ -126,9 +128,11 @@ def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceO
     chosen = settings().choices
     theme, glyphs = args.theme or chosen.get("theme"), args.glyphs or chosen.get("glyphs")
     motion = "reduced" if args.reduced_motion else chosen.get("motion")
-    if here and glyphs is None and not has_unicode(sys.__stderr__):  # which Textual writes to
+    if (
+        query_terminal and glyphs is None and not has_unicode(sys.__stderr__)
+    ):  # which Textual writes to
         glyphs = "ascii"
-    if here and theme is None and is_light(os.environ, lambda: import_module("tui.app")):
+    if query_terminal and theme is None and is_light(os.environ, lambda: import_module("tui.app")):
         theme = "light"
     from tui.draw.themes import GLYPHS as SETS
     from tui.draw.themes import MOTION, THEMES
@@ -141,13 +145,13 @@ def appearance_of(args: argparse.Namespace, *, here: bool = True) -> AppearanceO
     )
 
 
-def add_log(word: Parser) -> None:
-    word.add_argument(
+def add_log(parser: Parser) -> None:
+    parser.add_argument(
         "--log", type=writable_file, metavar="FILE", help="Also write events to FILE, one per line"
     )
 
 
-def log_of(args: argparse.Namespace) -> LogFile | None:
+def open_log(args: argparse.Namespace) -> LogFile | None:
     if not args.log:
         return None
     from tui.cli.plain_log import LogFile as Log
@@ -158,13 +162,15 @@ def log_of(args: argparse.Namespace) -> LogFile | None:
         raise CommandError(f"{args.log}: {error.strerror or error}", EXIT_USAGE) from None
 
 
-def print_and_log(log: LogFile | None, *, ends: bool = False) -> Callable[[str], None]:
+def print_and_log(
+    log: LogFile | None, *, ignore_closed_pipe: bool = False
+) -> Callable[[str], None]:
     """Return a function that prints a line and also writes it to `log`. By default, a closed output
-    pipe stops the command. If `ends` is true, a closed pipe is ignored.
+    pipe stops the command. If `ignore_closed_pipe` is true, a closed pipe is ignored.
     """
 
     def both(line: str) -> None:
-        (say if ends else stream)(line)
+        (say if ignore_closed_pipe else stream)(line)
         if log is not None:
             log.write(line)
 
@@ -175,28 +181,28 @@ HERE: Final = "127.0.0.1"
 """Default listen address for `--serve`, reachable only from this machine."""
 
 
-def add_serve(word: Parser) -> None:
-    word.add_argument(
+def add_serve(parser: Parser) -> None:
+    parser.add_argument(
         "--serve",
         type=port,
         metavar="PORT",
         help="Also serve the dashboard as a web page on PORT (0 selects a free port)",
     )
-    word.add_argument(
+    parser.add_argument(
         "--host", metavar="HOST", help=f"Listen address for --serve (default: {HERE})"
     )
 
 
-def page_of(
+def create_browser_page(
     args: argparse.Namespace,
     title: str,
     *,
-    acts: bool = False,
+    allow_faults: bool = False,
     simulated: bool = False,
     recording: str = "",
 ) -> DashboardPage | None:
     """Create the browser version of the dashboard, or return None if `--serve` wasn't given. If
-    `acts` is true, viewers with a token can inject faults.
+    `allow_faults` is true, viewers with a token can inject faults.
     """
     if args.serve is None and args.host is not None:
         raise CommandError("--host requires --serve PORT", EXIT_USAGE)
@@ -210,15 +216,15 @@ def page_of(
         args.host or HERE,
         args.serve,
         title,
-        acts=acts,
+        can_inject_faults=allow_faults,
         simulated=simulated,
-        appearance=appearance_of(args, here=False),
+        appearance=appearance_from_args(args, query_terminal=False),
         recording=recording,
     )
 
 
 @contextmanager
-def served() -> Generator[None]:
+def serve_errors_as_command_errors() -> Generator[None]:
     """Convert a failure of the web server into a `CommandError`."""
     from tui.web.dashboard_page import ServeError
 

@@ -31,12 +31,12 @@ def warn(line: str) -> None:
             print(strip_controls(line), file=sys.stderr, flush=True)
 
 
-def show(lines: list[str] | str, *, more: bool = False) -> int:
+def show(lines: list[str] | str, *, streaming: bool = False) -> int:
     """Print lines of text or a JSON document, and return 0. A closed pipe stops the command only if
-    `more` is true.
+    `streaming` is true.
     """
     text = lines if isinstance(lines, str) else strip_controls("\n".join(lines))
-    (stream if more else say)(text)
+    (stream if streaming else say)(text)
     return EXIT_OK
 
 

@@ -19,13 +19,13 @@ from tui.cli.output import warn
 Run = Callable[[argparse.Namespace], int]
 
 
-def closest(word: str, words: Iterable[str]) -> str:
+def closest(word: str, candidates: Iterable[str]) -> str:
     """Return a "did you mean" suggestion for a misspelled word, or an empty string if nothing is
     similar.
     """
     from difflib import get_close_matches
 
-    by_lowercase = {candidate.lower(): candidate for candidate in words}
+    by_lowercase = {candidate.lower(): candidate for candidate in candidates}
     matches = get_close_matches(word.lower(), by_lowercase, 1)
     return f"did you mean {by_lowercase[matches[0]]}?" if matches else ""
 
@@ -72,9 +72,9 @@ class Parser(OptionParser):
         if self._mixes or self._subparsers is not None:
             return super().parse_known_args(args, namespace)
         self._mixes = True
-        self._arguments = tuple(_marked(args))
+        self._arguments = tuple(_mark_positionals(args))
         try:
-            parsed, unknown = self.parse_known_intermixed_args(_marked(args), namespace)
+            parsed, unknown = self.parse_known_intermixed_args(_mark_positionals(args), namespace)
         finally:
             self._mixes = False
         self._arguments = tuple(unknown)
@@ -86,17 +86,17 @@ class Parser(OptionParser):
         return super()._get_value(action, arg_string.removeprefix(FREE))
 
 
-def _marked(words: list[str]) -> list[str]:
+def _mark_positionals(arguments: list[str]) -> list[str]:
     """Add a marker to each argument after `--`, so that it isn't mistaken for an option.
 
     The marker is needed because argparse parses in two passes and drops the `--` after the first. A
     doubled `-- --`, which users type as a workaround, counts as a single `--`.
     """
-    if "--" not in words:
-        return words
-    free = words.index("--") + 1
-    twice = words[free : free + 1] == ["--"] and len(words) > free + 1
-    return [*words[:free], *(FREE + word for word in words[free + twice :])]
+    if "--" not in arguments:
+        return arguments
+    free = arguments.index("--") + 1
+    twice = arguments[free : free + 1] == ["--"] and len(arguments) > free + 1
+    return [*arguments[:free], *(FREE + word for word in arguments[free + twice :])]
 
 
 class Commands:
@@ -104,11 +104,11 @@ class Commands:
     module can skip slow imports if its command wasn't invoked.
     """
 
-    def __init__(self, top: Parser, called: Sequence[str]) -> None:
-        self.called = called
-        self.top = top
+    def __init__(self, root_parser: Parser, arguments: Sequence[str]) -> None:
+        self.called = arguments
+        self.top = root_parser
         self.parsers: dict[str, Parser] = {}
-        self._commands: Any = top.add_subparsers(
+        self._commands: Any = root_parser.add_subparsers(
             title="commands", metavar="COMMAND", required=True, parser_class=Parser
         )
 

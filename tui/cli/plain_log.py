@@ -24,8 +24,8 @@ class PlainLog:
     at most once every `NUMBERS_PERIOD_US`.
     """
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self._say = say
+    def __init__(self, print_line: Callable[[str], None]) -> None:
+        self._say = print_line
         self._shown: frozenset[EventLine] = frozenset()
         self._template = ""
         self._verdict = ""

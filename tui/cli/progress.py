@@ -19,10 +19,10 @@ class ProgressBar:
         self._is_terminal = can_draw(sys.stderr)
         self._is_visible = False
 
-    def show(self, done: int, total: int, what: str) -> None:
+    def show(self, done: int, total: int, label: str) -> None:
         if self._is_terminal:
             filled = done * BAR // total
-            line = f"{'█' * filled}{'░' * (BAR - filled)} {done} of {total} {self._unit}  {what}"
+            line = f"{'█' * filled}{'░' * (BAR - filled)} {done} of {total} {self._unit}  {label}"
             print(f"\r\x1b[K{line}", end="", file=sys.stderr, flush=True)
             self._is_visible = True
 

@@ -9,7 +9,7 @@ from typing import Any, Self
 
 from tui.engines import registry
 from tui.engines.poll import EVERY_S
-from tui.sources.polled import Hear
+from tui.sources.polled import LogSink
 
 
 def queue_of(process: object) -> Any:
@@ -31,7 +31,7 @@ class Engine(registry.Engine):
         cls,
         scheme: str,
         form: str,
-        open: Callable[[str, Hear], Any],  # noqa: A002
+        open: Callable[[str, LogSink], Any],  # noqa: A002
         every_s: float = EVERY_S,
     ) -> Self:
         entry = super().__new__(cls, __name__, form)
@@ -50,7 +50,7 @@ class _PacedAdapter:
     close = property(lambda self: self._adapter.close)
 
 
-def open_engine(scheme: str, rest: str, hear: Hear) -> _PacedAdapter:
+def open_engine(scheme: str, rest: str, hear: LogSink) -> _PacedAdapter:
     """Create the adapter for an `Engine`. This module is the `adapter` of every such entry."""
     entry: Any = registry.ENGINES[scheme]
     return _PacedAdapter(entry.open(rest, hear), entry.every_s)

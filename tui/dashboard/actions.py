@@ -64,22 +64,22 @@ class FaultQueue:
 
     def __init__(
         self,
-        say: Callable[[str], None],
-        did: Callable[[str], None],
+        show_notice: Callable[[str], None],
+        report_result: Callable[[str], None],
         *,
-        ask: bool = False,
-        past: Callable[[], bool] = lambda: False,
+        needs_confirmation: bool = False,
+        shows_past: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Create the queue. `past` returns whether the display shows an earlier time."""
+        """Create the queue. `shows_past` returns whether the display shows an earlier time."""
         self.injector: FaultInjector | None = None
         self.refusal = READ_ONLY_VIEW
         """The notice that is shown if there is no injector."""
-        self._needs_confirmation = ask
-        self._shows_past = past
+        self._needs_confirmation = needs_confirmation
+        self._shows_past = shows_past
         self._unconfirmed: tuple[str, Callable[[], Awaitable[str]]] | None = None
         """The notice and the action of the fault that awaits confirmation."""
-        self._show_notice = say
-        self._report_result = did
+        self._show_notice = show_notice
+        self._report_result = report_result
         self._lock = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
         self._has_injected = False
@@ -184,7 +184,7 @@ class FaultQueue:
             except LabError as error:
                 self._show_notice(str(error))
 
-    async def inject_for_viewer(self, act: Callable[[FaultInjector], Awaitable[str]]) -> str:
+    async def inject_for_viewer(self, inject: Callable[[FaultInjector], Awaitable[str]]) -> str:
         """Inject a fault that a user requested from the browser. The request shares a queue with
         faults from the terminal. Raises LabError if it fails.
         """
@@ -197,7 +197,7 @@ class FaultQueue:
         self._viewer_faults += 1
         try:
             async with self._lock:
-                return await act(self.injector)
+                return await inject(self.injector)
         finally:
             self._viewer_faults -= 1
 
@@ -223,7 +223,10 @@ def fault_queue(state: DashboardState, feed: FactFeed, *, confirm: bool) -> Faul
         state.show_notice(result if feed.playback.following else past)
 
     return FaultQueue(
-        state.show_notice, report, ask=confirm, past=lambda: not feed.playback.following
+        state.show_notice,
+        report,
+        needs_confirmation=confirm,
+        shows_past=lambda: not feed.playback.following,
     )
 
 

@@ -101,7 +101,7 @@ class MasterlessApp(App[int]):
         self.state = state = DashboardState(Selection(screen=options.screen), appearance)
         self.feed = feed = FactFeed(now, clockwork, timeline)
         self.keys = keys = KeyControls(state, feed, options)
-        self.faults = faults = fault_queue(state, feed, confirm=options.foreign)
+        self.faults = faults = fault_queue(state, feed, confirm=options.inspected_cluster)
         self.compare = ComparePlayer(state.request_repaint, state.show_notice)
         self.pointer = Pointer(state, feed, keys, self.compare, self.do)
         self.command_line = CommandLine(state, feed, keys, faults, self)
@@ -178,7 +178,7 @@ class MasterlessApp(App[int]):
             self.frames += 1
             self.keys.keep_stories(now)
             scene = self.scene(now)
-            self.keys.inspector.follow(scene, looking=self.state.selection.screen == "key")
+            self.keys.inspector.follow(scene, tab_open=self.state.selection.screen == "key")
             if scene.inspection is not self.keys.inspector.seen:
                 scene = replace(scene, inspection=self.keys.inspector.seen)
             self._widget.show(self.pointer.paint(self.frame(scene, width, height), scene))
@@ -199,7 +199,7 @@ class MasterlessApp(App[int]):
             application=selection.application,
             own=self.faults.injector is not None,
             guest=self.options.remote,
-            foreign=self.options.foreign,
+            foreign=self.options.inspected_cluster,
             frozen=not self.feed.playback.following,
             live=not self.feed.ended and any(node.connected for node in view.nodes.values()),
             notice=self.state.notice,
@@ -237,7 +237,7 @@ class MasterlessApp(App[int]):
             return frame
         if not is_drawable(scene.view):
             stage = startup_progress(self.options, scene.view)
-            return paint_start(scene, width, height, stage, self.options.expected)
+            return paint_start(scene, width, height, stage, self.options.starting_nodes)
         screen = self.state.selection.screen
         frame = paint_screen(screen, scene, width, height)
         if self.state.selection.help:

@@ -171,7 +171,7 @@ class CommandLine:
 
     def _complete(self, line: str) -> tuple[str, ...]:
         own = self._faults.injector is not None
-        return completions(line, self._feed.displayed_moment()[0], own=own)
+        return completions(line, self._feed.displayed_moment()[0], can_inject_faults=own)
 
     def _set_filter(self, text: str) -> None:
         self._state.selection = replace(self._state.selection, filter=text)
@@ -206,7 +206,7 @@ class CommandLine:
                     if self._mark_time is not None
                     else self._feed.displayed_moment()[1]
                 )
-                self._state.show_notice(self._feed.playback.note(at, word))
+                self._state.show_notice(self._feed.playback.add_mark(at, word))
             case AppearanceOptions():
                 self._host.change_appearance(command)
 
@@ -232,10 +232,10 @@ class CommandLine:
             self._state.selection = replace(self._state.selection, screen="flow", help=False)
         self._host.do(action)
 
-    def _set_speed(self, times: float) -> str:
+    def _set_speed(self, speed: float) -> str:
         """Set the simulation speed if a live simulation is displayed. Otherwise, set the playback
         speed.
         """
         if self._feed.simulation is not None and self._feed.playback.following:
-            return self._feed.simulation.turn(times)
-        return self._feed.playback.pace(times, self._feed.live_time())
+            return self._feed.simulation.turn(speed)
+        return self._feed.playback.set_speed(speed, self._feed.live_time())

@@ -39,10 +39,10 @@ class CompareError(Exception):
 class ComparePlayer:
     """Owns the state of the Compare tab, and calls `changed` after each change."""
 
-    def __init__(self, changed: Callable[[], None], say: Callable[[str], None]) -> None:
+    def __init__(self, on_change: Callable[[], None], show_notice: Callable[[str], None]) -> None:
         self.state = CompareState()
-        self._changed = changed
-        self._show_notice = say
+        self._changed = on_change
+        self._show_notice = show_notice
         self._task: asyncio.Task[None] | None = None
 
     def choose(self, name: str) -> bool:
@@ -100,16 +100,16 @@ class ComparePlayer:
 
 
 async def run_comparison(
-    schedule: ScheduleName, seed: int, tell: Callable[[Comparison], None]
+    schedule: ScheduleName, seed: int, on_progress: Callable[[Comparison], None]
 ) -> Comparison:
     """Run a schedule against all five architectures in a worker process.
 
-    `tell` receives the partial result before the first architecture and after each one. Cancelling
+    `on_progress` receives the partial result before the first architecture and after each one. Cancelling
     the task stops the worker.
     """
     make_order, gather = await asyncio.to_thread(_import_comparison)
     rows: list[ArchitectureResult] = []
-    tell(gather(schedule, seed, 0, rows))
+    on_progress(gather(schedule, seed, 0, rows))
     worker = WorkerProcess(ROWS, ArchitectureResult, nice=NICE, quiet=True)
     try:
         for architecture in ARCHITECTURES:
@@ -117,7 +117,7 @@ async def run_comparison(
                 rows.append(await worker.request_async(make_order(schedule, seed, architecture, 0)))
             except WorkerDiedError:
                 raise CompareError(f"the simulation worker for {architecture} crashed") from None
-            tell(gather(schedule, seed, 0, rows))
+            on_progress(gather(schedule, seed, 0, rows))
     finally:
         await worker.end()
     return gather(schedule, seed, 0, rows)
@@ -162,5 +162,5 @@ def with_rows(state: CompareState, comparison: Comparison) -> CompareState:
     return replace(state, found={**state.found, comparison.schedule: comparison})
 
 
-def mark_ended(state: CompareState, trouble: str = "") -> CompareState:
-    return replace(state, playing=None, trouble=trouble)
+def mark_ended(state: CompareState, error: str = "") -> CompareState:
+    return replace(state, playing=None, trouble=error)

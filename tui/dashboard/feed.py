@@ -42,12 +42,12 @@ class SimulationClock(Protocol):
 
     def state(self) -> Simulated: ...
 
-    def turn(self, times: float) -> str:
+    def turn(self, speed: float) -> str:
         """Set the simulation speed, and return a message for the user."""
         ...
 
-    def press(self, action: Action, shown: int) -> str | None:
-        """Handle a keyboard shortcut that controls the simulation. `shown` is the simulated time on
+    def press(self, action: Action, displayed_us: int) -> str | None:
+        """Handle a keyboard shortcut that controls the simulation. `displayed_us` is the simulated time on
         the screen. Return a message for the user, or None for an unrelated shortcut.
         """
         ...
@@ -57,8 +57,8 @@ FactSink = Callable[[Fact], None]
 
 
 class FactSource(Protocol):
-    async def run(self, take: FactSink) -> None:
-        """Pass each fact to `take`, until the task is cancelled or the source ends."""
+    async def run(self, sink: FactSink) -> None:
+        """Pass each fact to `sink`, until the task is cancelled or the source ends."""
         ...
 
 
@@ -66,12 +66,12 @@ class RecordedFacts:
     def __init__(self, facts: Iterable[Fact]) -> None:
         self._facts = facts
 
-    async def run(self, take: FactSink) -> None:
-        """Pass all facts to `take` immediately. The dashboard queues them and processes them over
+    async def run(self, sink: FactSink) -> None:
+        """Pass all facts to `sink` immediately. The dashboard queues them and processes them over
         the following ticks.
         """
         for fact in self._facts:
-            take(fact)
+            sink(fact)
 
 
 FACTS_AT_ONCE: Final = 500
@@ -123,4 +123,4 @@ class FactFeed:
         marks = self.playback.timeline.marks
         kept = [m for m in marks if m.kind == "user" or (m.kind == KEY_MARK and m.t <= until)]
         self.facts.clear()
-        self.view, self.playback = view, TimelineView(before=view, kept=kept)
+        self.view, self.playback = view, TimelineView(initial_view=view, kept_marks=kept)

@@ -61,9 +61,9 @@ class Row(Strip):
 
     __slots__ = ("_render_row",)
 
-    def __init__(self, width: int, told: Callable[[], str]) -> None:
+    def __init__(self, width: int, render_row: Callable[[], str]) -> None:
         super().__init__([Segment(" " * width)], width)
-        self._render_row = told
+        self._render_row = render_row
 
     def render(self, console: Console) -> str:  # noqa: ARG002
         return self._render_row()

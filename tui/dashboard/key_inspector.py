@@ -52,10 +52,10 @@ class KeyInspector:
     """
 
     def __init__(
-        self, changed: Callable[[], None], read_replicas: ReadReplicas | None = None
+        self, on_change: Callable[[], None], read_replicas: ReadReplicas | None = None
     ) -> None:
         self.seen = Inspection()
-        self._changed = changed
+        self._changed = on_change
         self._read_replicas = read_replicas
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
@@ -92,7 +92,7 @@ class KeyInspector:
             self.seen = Inspection(key, why_not=self.seen.why_not, offered=offered)
         self._changed()
 
-    def neighbour(self, step: int) -> str:
+    def adjacent_key(self, step: int) -> str:
         """Return the key after or before the shown key in the list, or "" if the list is empty."""
         return self._adjacent_key(self.seen.key, step)
 
@@ -136,21 +136,21 @@ class KeyInspector:
         after = apply_edit_key(line, key)
         return after.text if after is not None else None if key == "escape" else ""
 
-    def follow(self, scene: Scene, *, looking: bool) -> None:
+    def follow(self, scene: Scene, *, tab_open: bool) -> None:
         """Start or stop polling the replicas of the displayed key. Call this before each frame,
-        with `looking` set if the Keys tab is open.
+        with `tab_open` set if the Keys tab is open.
         """
         self._view, self._quorum_reads = scene.view, scene.writable
-        if looking and (not self._tab_open or not self.seen.offered):
+        if tab_open and (not self._tab_open or not self.seen.offered):
             self._open_tab(scene)
-        self._tab_open = looking
+        self._tab_open = tab_open
         # An external system doesn't speak the HTTP API, so it must never receive these requests.
         why_not = unavailable_reason(scene.view, "copies") or query_unavailable_reason(
             scene.live, not scene.frozen, scene.simulated is not None and not self._read_replicas
         )
         if why_not != self.seen.why_not:
             self.seen = replace(self.seen, why_not=why_not, copies=(), readings=())
-        if not looking or not self.seen.key or why_not:
+        if not tab_open or not self.seen.key or why_not:
             self._cancel()
         elif self._task is None or self._task.done():
             self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")

@@ -136,7 +136,7 @@ class LinkFaults:
         try:
             await self._send_orders("cut", orders)
         except LabError:
-            await self._send_orders("heal", orders, quietly=True)
+            await self._send_orders("heal", orders, ignore_errors=True)
             raise
         self._cuts = [*self._cuts, (description, orders)][-UNDO_MAX:]
         return f"cut {description}; {self._undo_hint}"
@@ -150,7 +150,9 @@ class LinkFaults:
             await self._send_orders("cut", remaining)
         return f"Undone: cut {description}"
 
-    async def _send_orders(self, kind: str, orders: CutOrders, *, quietly: bool = False) -> None:
+    async def _send_orders(
+        self, kind: str, orders: CutOrders, *, ignore_errors: bool = False
+    ) -> None:
         """Send each node its request to cut or heal links, concurrently. Raises LabError for the
         first request that fails.
         """
@@ -163,7 +165,7 @@ class LinkFaults:
             return_exceptions=True,
         )
         for name, result in zip(orders, results, strict=True):
-            if isinstance(result, BaseException) and not quietly:
+            if isinstance(result, BaseException) and not ignore_errors:
                 raise LabError(f"The request to {name} failed: {result}") from None
 
     async def _send_order(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:

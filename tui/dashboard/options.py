@@ -16,7 +16,7 @@ from tui.view.key_operation import KeyStore
 from tui.view.model import ClusterView
 
 
-def _no_trouble() -> str:
+def _no_error() -> str:
     return ""
 
 
@@ -24,18 +24,18 @@ class DashboardOptions(Struct, frozen=True):
     title: str = "demo"
     screen: ScreenName = "home"
     appearance: AppearanceOptions = AppearanceOptions()
-    expected: int = 0
+    starting_nodes: int = 0
     """The number of nodes that are being started, or 0 for a cluster that already runs."""
     greeting: str = ""
     """The first notice."""
-    foreign: bool = False
+    inspected_cluster: bool = False
     """Whether faults target an inspected cluster: only links are cut, each after a confirmation."""
     remote: bool = False
     """Whether this is a browser viewer, which can't write files or run comparisons."""
-    pages: str = "The browser view is off. Start the dashboard with --serve PORT."
+    browser_urls: str = "The browser view is off. Start the dashboard with --serve PORT."
     """The notice with the URLs of the browser view."""
-    stage: str = "Waiting for the cluster to report…"
-    trouble: Callable[[], str] = _no_trouble
+    waiting_message: str = "Waiting for the cluster to report…"
+    connection_error: Callable[[], str] = _no_error
     """Returns the reason why no node can be reached, or an empty string."""
     on_view: Callable[[ClusterView], None] | None = None
     """Called with each new view."""
@@ -54,11 +54,11 @@ def startup_progress(options: DashboardOptions, view: ClusterView) -> str:
     """Return the startup progress message. The dashboard shows this message until the first node
     reports its state.
     """
-    expected = options.expected
+    expected = options.starting_nodes
     running = sum(1 for node in view.nodes.values() if node.process == "running")
     if not expected:
-        reason = options.trouble()
-        return f"{reason}; retrying…" if reason else options.stage
+        reason = options.connection_error()
+        return f"{reason}; retrying…" if reason else options.waiting_message
     if running < expected:
         return f"Starting n{running + 1} of {expected}…"
     return f"Started {expected} of {expected} nodes. Waiting for them to report…"

@@ -98,7 +98,7 @@ class FramePacer:
         state, playback = self._state, self._feed.playback
         if self._cleanup_pending:
             self._cleanup_pending = False
-            playback.rest()
+            playback.compress_pending()
             collect_garbage()
         if not state.closing and self._must_fold():
             self._folded_at = clock.now()
@@ -139,7 +139,9 @@ class FramePacer:
         has_new_facts, large = self._facts_since_paint or bool(feed.facts), bool(feed.view.sample)
         may_wait = screen in FIGURES and feed.playback.following
         figures = may_wait and only_figures_changed(self._painted, feed.view)
-        interval = appearance.frame_interval_us(news=has_new_facts, large=large, figures=figures)
+        interval = appearance.frame_interval_us(
+            has_new_facts=has_new_facts, large=large, figures=figures
+        )
         if figures and feed.view.events is self._painted.events and engine_info(feed.view):
             # An external system has no messages to replay, and its figures change once per poll.
             return max(interval, IDLE_US)

@@ -38,10 +38,10 @@ _PAGED = ("events", "applications", "rooms", "recovery")
 """The screens that PgUp and PgDn scroll. Only the first is a log."""
 
 
-class VisitedPlace(NamedTuple):
+class NavigationEntry(NamedTuple):
     selection: Selection
     player: Player
-    landed: ScreenName
+    destination: ScreenName
     """The screen that the link opened."""
 
 
@@ -63,7 +63,7 @@ class Pointer:
         self._focus: Jump | None = None
         self._focus_index = 0
         """The index of the focused link, which is used if that link disappears."""
-        self._trail: list[VisitedPlace] = []
+        self._trail: list[NavigationEntry] = []
         self._frame = Frame(0, 0)
         self._scene: Scene | None = None
         """The scene of the last frame."""
@@ -197,7 +197,7 @@ class Pointer:
         """
         selection = self._state.selection
         closed = not selection.help and not selection.filter
-        return closed and bool(self._trail) and self._trail[-1].landed == selection.screen
+        return closed and bool(self._trail) and self._trail[-1].destination == selection.screen
 
     def follow(self, jump: Jump) -> None:
         self._focus = None
@@ -208,8 +208,8 @@ class Pointer:
         notice = self._feed.playback.seek(jump.at, self._feed.live_time()) if jump.at else ""
         self._state.show_notice(notice or f"{jump.description}; backspace returns")
 
-    def _remember(self, landed: ScreenName) -> None:
-        here = VisitedPlace(self._state.selection, self._feed.playback.player, landed)
+    def _remember(self, destination: ScreenName) -> None:
+        here = NavigationEntry(self._state.selection, self._feed.playback.player, destination)
         self._trail = [*self._trail, here][-TRAIL_MAX:]
 
     def click(self, hit: Hit, x: int) -> None:
@@ -257,14 +257,14 @@ class Pointer:
         elif not self._state.selection.help:
             self._perform("next_node" if step > 0 else "previous_node")
 
-    def _seek(self, t: int) -> None:
+    def _seek(self, time_us: int) -> None:
         playback, now = self._feed.playback, self._feed.live_time()
         if not playback.timeline.count:
             return
-        if playback.timeline.growing and t >= now:
+        if playback.timeline.growing and time_us >= now:
             self._perform("live")
             return
-        notice = playback.seek(t, now)
+        notice = playback.seek(time_us, now)
         if notice:
             self._state.show_notice(notice)
 

@@ -36,14 +36,14 @@ class SavingError(Exception):
     """A file could not be written."""
 
 
-def create_unique_file(stem: str, ending: str, directory: Path | None = None) -> Path:
+def create_unique_file(stem: str, extension: str, directory: Path | None = None) -> Path:
     """Create an empty file that only its owner can access, and return its path. The name is
     `stem.ending`. If that name is taken, a number is added, as in `stem-2.ending`. Raises
     SavingError on failure.
     """
     folder = Path.cwd() if directory is None else directory
     for number in range(1, TRIES):
-        path = folder / (f"{stem}.{ending}" if number == 1 else f"{stem}-{number}.{ending}")
+        path = folder / (f"{stem}.{extension}" if number == 1 else f"{stem}-{number}.{extension}")
         try:
             os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
         except FileExistsError:
@@ -51,12 +51,12 @@ def create_unique_file(stem: str, ending: str, directory: Path | None = None) ->
         except OSError as error:
             raise SavingError(f"Cannot create a file in {folder}: {error.strerror}") from None
         return path
-    raise SavingError(f"{folder} already has {TRIES - 1} files named like {stem}.{ending}.")
+    raise SavingError(f"{folder} already has {TRIES - 1} files named like {stem}.{extension}.")
 
 
-def save_text(stem: str, ending: str, text: str, directory: Path | None = None) -> Path:
+def save_text(stem: str, extension: str, text: str, directory: Path | None = None) -> Path:
     """Write text to a new file and return its path. Raises SavingError."""
-    path = create_unique_file(stem, ending, directory)
+    path = create_unique_file(stem, extension, directory)
     with _atomic_write(path) as part:
         part.write_text(text, encoding="utf-8", errors="replace")
     return path
@@ -134,13 +134,13 @@ async def save_buffer(
 class Saver:
     """Saves screenshots (`S`) and recordings (`R`), and reports the result as a notice."""
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self._show_notice = say
+    def __init__(self, show_notice: Callable[[str], None]) -> None:
+        self._show_notice = show_notice
         self._saving: asyncio.Task[None] | None = None
 
-    def picture(self, svg: str, screen: str, at: int) -> None:
+    def picture(self, svg: str, screen: str, time_us: int) -> None:
         try:
-            path = save_text(f"masterless-{_stamp(at)}-{screen}", "svg", svg)
+            path = save_text(f"masterless-{_file_timestamp(time_us)}-{screen}", "svg", svg)
         except SavingError as error:
             self._show_notice(str(error))
         else:
@@ -164,7 +164,7 @@ class Saver:
 
     async def _save(self, buffer: LiveBuffer, view: ClusterView, name: str, now: int) -> None:
         try:
-            path = await save_buffer(buffer, view, name, f"masterless-{_stamp(now)}", now)
+            path = await save_buffer(buffer, view, name, f"masterless-{_file_timestamp(now)}", now)
         except SavingError as error:
             self._show_notice(str(error))
         else:
@@ -172,5 +172,5 @@ class Saver:
             self._show_notice(f"Saved {length} as ./{path.name}. Open it with {PROGRAM} replay.")
 
 
-def _stamp(at: int) -> str:
-    return strftime("%Y%m%d-%H%M%S", localtime(at / 1e6))
+def _file_timestamp(time_us: int) -> str:
+    return strftime("%Y%m%d-%H%M%S", localtime(time_us / 1e6))

@@ -39,7 +39,7 @@ class Selection(Struct, frozen=True):
     """
 
     screen: ScreenName = "home"
-    under: ScreenName = "home"
+    parent_tab: ScreenName = "home"
     """The tab to which a detail screen returns."""
     selected: NodeId | None = None
     room: str = ""
@@ -78,7 +78,7 @@ def after_key(selection: Selection, action: Action, view: ClusterView, now: int)
         case "next_screen" | "previous_screen":
             step = 1 if action == "next_screen" else -1
             tabs = list(TAB_DIGITS)
-            here = selection.screen if selection.screen in tabs else selection.under
+            here = selection.screen if selection.screen in tabs else selection.parent_tab
             index = (tabs.index(here) + step) % len(tabs)
             return after_key(selection, _TAB_ACTIONS[index], view, now)
         case "next_node" | "previous_node":
@@ -174,8 +174,8 @@ def clipboard_text(scene: Scene, screen: ScreenName) -> str:
 def open_screen(selection: Selection, screen: ScreenName) -> Selection:
     """Open a screen, and remember the current tab so that Escape can return to it."""
     is_detail = selection.screen in ("node", "key", "applications")
-    under = selection.under if is_detail else selection.screen
-    return replace(selection, screen=screen, under=under, help=False)
+    parent_tab = selection.parent_tab if is_detail else selection.screen
+    return replace(selection, screen=screen, parent_tab=parent_tab, help=False)
 
 
 def _open_node(selection: Selection, view: ClusterView) -> Selection:
@@ -227,7 +227,7 @@ def _back(selection: Selection) -> Selection:
     if selection.screen == "applications":
         return replace(selection, screen="node", scroll=0)
     if selection.screen in ("node", "key"):
-        return replace(selection, screen=selection.under)
+        return replace(selection, screen=selection.parent_tab)
     if selection.screen == "rooms" and selection.room:
         return replace(selection, room="")
     if selection.screen == "ring" and selection.partition is not None:

@@ -113,12 +113,12 @@ class Shortcuts:
         self.command_line.open(action)
 
     def show_page_addresses(self) -> None:
-        self.state.show_notice(self.options.pages)
+        self.state.show_notice(self.options.browser_urls)
 
     def select(self, action: Action) -> None:
         screen = self.state.selection.screen
         if screen == "key" and action in ("next_node", "previous_node"):
-            if key := self.keys.inspector.neighbour(1 if action == "next_node" else -1):
+            if key := self.keys.inspector.adjacent_key(1 if action == "next_node" else -1):
                 self.keys.follow_key(key)
             return
         if screen == "ring" and action in ("left", "right") and not self.feed.view.observed.rings:

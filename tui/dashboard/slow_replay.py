@@ -35,7 +35,7 @@ class SlowReplay:
             self._origin = playback.player
         self._failure = failure
         playback.seek(failure - LEAD_US, now)
-        playback.pace(SPEED, now)
+        playback.set_speed(SPEED, now)
         return (
             f"Replaying the last failure at {playback.player.speed_label} speed. Press L to return."
         )

@@ -29,9 +29,9 @@ class TimeAxis(Struct, frozen=True):
     began: int
     span_us: int
 
-    def column(self, at: int) -> int:
+    def column(self, time_us: int) -> int:
         """Return the column of a time, from 0 to `width - 1`."""
-        return min(self.width - 1, max(0, (at - self.began) * self.width // self.span_us))
+        return min(self.width - 1, max(0, (time_us - self.began) * self.width // self.span_us))
 
 
 def axis_step(span_us: int, marks: int) -> int:
@@ -42,14 +42,14 @@ def axis_step(span_us: int, marks: int) -> int:
     return 300_000_000 * max(1, span_us // (300_000_000 * marks))
 
 
-def axis_label(us: int) -> str:
+def axis_label(duration_us: int) -> str:
     """Format a tick in seconds, such as 0, 0.5 or 90."""
-    return f"{us / 1e6:g}"
+    return f"{duration_us / 1e6:g}"
 
 
-def paint_ticks(frame: Frame, y: int, axis: TimeAxis, apart: int = TICK_SPACING) -> None:
-    """Draw the tick labels of an axis in row `y`, at least `apart` columns from each other."""
-    step = axis_step(axis.span_us, max(2, axis.width // apart))
+def paint_ticks(frame: Frame, y: int, axis: TimeAxis, min_spacing: int = TICK_SPACING) -> None:
+    """Draw the tick labels of an axis in row `y`, at least `min_spacing` columns from each other."""
+    step = axis_step(axis.span_us, max(2, axis.width // min_spacing))
     for at in range(0, axis.span_us, step):
         x = axis.x + axis.column(axis.began + at)
         text = axis_label(at) + (" s" if not at else "")
@@ -94,23 +94,23 @@ class CutTimeAxis(Struct, frozen=True):
     pieces: tuple[AxisPiece, ...]
     cuts: tuple[AxisCut, ...]
 
-    def column(self, at: int) -> int:
+    def column(self, time_us: int) -> int:
         """Return the column of a time, or the nearest column if the time isn't drawn."""
-        index = max(0, bisect_right([piece.since for piece in self.pieces], at) - 1)
+        index = max(0, bisect_right([piece.since for piece in self.pieces], time_us) - 1)
         piece = self.pieces[index]
         if piece.since == piece.until:
             return piece.left  # The rest of the piece is reserved for labels.
-        if at >= piece.until:
+        if time_us >= piece.until:
             return piece.right - 1
         width = piece.right - piece.left - 1
         span = max(1, piece.until - piece.since)
-        return piece.left + max(0, at - piece.since) * width // span
+        return piece.left + max(0, time_us - piece.since) * width // span
 
-    def covers(self, at: int) -> bool:
+    def covers(self, time_us: int) -> bool:
         """Return whether the axis shows the given time. Times in an omitted idle period are not
         shown.
         """
-        return any(piece.since <= at <= piece.until for piece in self.pieces)
+        return any(piece.since <= time_us <= piece.until for piece in self.pieces)
 
     @property
     def began(self) -> int:
@@ -118,16 +118,18 @@ class CutTimeAxis(Struct, frozen=True):
 
 
 def cut_time_axis(
-    times: Sequence[int], left: int, right: int, cut: int, least: int = 3
+    times: Sequence[int], left: int, right: int, gap_width: int, min_piece_width: int = 3
 ) -> CutTimeAxis:
     """Build an axis for `times` over the columns [left, right).
 
-    Each omitted gap takes `cut` columns, and each piece between gaps takes at least `least`
+    Each omitted gap takes `gap_width` columns, and each piece between gaps takes at least `min_piece_width`
     columns.
     """
     moments = sorted(set(times)) or [0]
     gaps = [later - earlier for earlier, later in pairwise(moments)]
-    skipped = _gaps_to_omit(gaps, max(0, right - left - least) // (cut + least))
+    skipped = _gaps_to_omit(
+        gaps, max(0, right - left - min_piece_width) // (gap_width + min_piece_width)
+    )
     bounds: list[tuple[int, int]] = []
     since = moments[0]
     for index, later in enumerate(moments[1:]):
@@ -135,7 +137,7 @@ def cut_time_axis(
             bounds.append((since, moments[index]))
             since = later
     bounds.append((since, moments[-1]))
-    free_columns = max(0, right - left - cut * len(skipped) - least * len(bounds))
+    free_columns = max(0, right - left - gap_width * len(skipped) - min_piece_width * len(bounds))
     total = sum(until - since for since, until in bounds)
     pieces: list[AxisPiece] = []
     cuts: list[AxisCut] = []
@@ -143,11 +145,11 @@ def cut_time_axis(
     for index, (since, until) in enumerate(bounds):
         spent += until - since
         done = free_columns * spent // total if total else free_columns * (index + 1) // len(bounds)
-        end = max(x + 1, left + (index + 1) * least + done + index * cut)
+        end = max(x + 1, left + (index + 1) * min_piece_width + done + index * gap_width)
         pieces.append(AxisPiece(since, until, x, end))
         if index + 1 < len(bounds):
-            cuts.append(AxisCut(end, end + cut, bounds[index + 1][0] - until))
-        x = end + cut
+            cuts.append(AxisCut(end, end + gap_width, bounds[index + 1][0] - until))
+        x = end + gap_width
     return CutTimeAxis(tuple(pieces), tuple(cuts))
 
 
@@ -177,16 +179,16 @@ class StepAxis(Struct, frozen=True):
 
     times: tuple[int, ...]
     first: int
-    each: int
+    rows_per_event: int
     """Number of rows per event."""
 
-    def column(self, at: int) -> int:
-        """Return the position of the last event at or before `at`."""
-        return self.first + self.each * max(0, bisect_right(self.times, at) - 1)
+    def column(self, time_us: int) -> int:
+        """Return the position of the last event at or before `time_us`."""
+        return self.first + self.rows_per_event * max(0, bisect_right(self.times, time_us) - 1)
 
-    def covers(self, at: int) -> bool:
+    def covers(self, time_us: int) -> bool:
         """Return whether a time is between the first and the last event."""
-        return self.times[0] <= at <= self.times[-1]
+        return self.times[0] <= time_us <= self.times[-1]
 
     @property
     def began(self) -> int:
@@ -217,12 +219,12 @@ class ValueAxis(Struct, frozen=True):
         return min(1.0, max(0.0, (value - self.low) / (self.high - self.low)))
 
 
-def linear_axis(values: Iterable[float | None], least: float = 1.0) -> ValueAxis:
+def linear_axis(values: Iterable[float | None], min_range: float = 1.0) -> ValueAxis:
     """Return a linear chart axis that fits all the values. The axis runs from zero to a round
     number and has one tick in the middle.
     """
     top = max((value for value in values if value is not None), default=0.0)
-    top = max(top, least)
+    top = max(top, min_range)
     power = 10.0 ** floor(log10(top))
     high = next(power * step for step in _STEPS if power * step >= top * 0.999)
     return ValueAxis(0.0, high, (0.0, high / 2, high))

@@ -17,13 +17,13 @@ from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, Point, ink_ind
 from tui.draw.node_box import FILLS, NodeBox, drawn_area, paint_node
 from tui.draw.node_layout import (
     SPLIT_LABEL,
-    Arena,
+    LayoutArea,
     box_near,
     circle_layout,
     nearby,
     overlaps,
     scatter,
-    walls,
+    split_dividers,
 )
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, Band, draw_band
@@ -106,7 +106,7 @@ class _Painter:
         self.band = band = Band(width, height, 1 if drawing.scale else 0)
         gaps = tuple(part.start for part in drawing.ranges) if len(drawing.ranges) > 1 else ()
         self.frame = draw_band(band, drawing.arcs, drawing.glyphs, gaps or drawing.gaps).copy()
-        self.arena = Arena(
+        self.arena = LayoutArea(
             width,
             height,
             band.inner_radius - 0.5 if drawing.arcs else height * DOTS_Y / 2,
@@ -114,7 +114,7 @@ class _Painter:
             sides=tuple(map(len, drawing.sides)),
             rotation=0.5 if drawing.ranges else 0.0,
         )
-        self.walls = walls(self.arena)
+        self.walls = split_dividers(self.arena)
         self.reserved: list[Box] = list(self.walls)
         self.areas: dict[str, Box] = {}
 
@@ -152,12 +152,12 @@ class _Painter:
             self.reserved.append(box)
         return box
 
-    def _outside_band(self, home: Box, rows: int) -> Iterable[Box]:
-        """Yield possible positions for a label near the box `home`. Only positions whose centre is
+    def _outside_band(self, anchor: Box, rows: int) -> Iterable[Box]:
+        """Yield possible positions for a label near the box `anchor`. Only positions whose centre is
         outside the ring are included.
         """
         centre_x, centre_y = self.band.centre
-        for box in nearby(home, home.width // 2 + 4, rows):
+        for box in nearby(anchor, anchor.width // 2 + 4, rows):
             x, y = _centre(box)
             if hypot(x - centre_x, y - centre_y) > self.band.radius:
                 yield box
@@ -282,7 +282,7 @@ class _Painter:
             else:
                 frame.put(column, row, SETS[glyphs].alive, healthy)
             frame.hit(column, row, 1, 1, node.name)
-        dots.onto(frame, 0, 0, glyphs, free=True)
+        dots.onto(frame, 0, 0, glyphs, only_blank_cells=True)
 
     def _reserved_cells(self) -> set[tuple[int, int]]:
         return {
@@ -306,7 +306,7 @@ class _Painter:
                 points = _route(self.arena, source, target, nodes, False, False)
                 visible = [point for point in points[::2] if _cell(point) not in covered]
                 dots.dots(visible, ink_index(Ink("faint" if self.drawing.arrows else "band")))
-        dots.onto(self.frame, 0, 0, self.drawing.glyphs, free=True)
+        dots.onto(self.frame, 0, 0, self.drawing.glyphs, only_blank_cells=True)
 
     def _paint_arrows(self) -> None:
         frame, glyphs = self.frame, self.drawing.glyphs
@@ -331,7 +331,7 @@ class _Painter:
                 points += [(x + steep, y + (not steep)) for x, y in points]
             visible = [point for point in points if _cell(point) not in covered]
             dots.dots(visible, ink_index(Ink(arrow.role)), rank)
-        dots.onto(frame, 0, 0, glyphs, free=True)
+        dots.onto(frame, 0, 0, glyphs, only_blank_cells=True)
         for arrow, route in drawn:
             self._paint_head(arrow, route, covered)
         for arrow, route in drawn:
@@ -405,7 +405,12 @@ def _curve(start: Point, end: Point, bend: float) -> list[Point]:
 
 @lru_cache(maxsize=256)
 def _route(
-    arena: Arena, source: Box, target: Box, obstacles: tuple[Box, ...], two_way: bool, lost: bool
+    area: LayoutArea,
+    source: Box,
+    target: Box,
+    obstacles: tuple[Box, ...],
+    two_way: bool,
+    lost: bool,
 ) -> tuple[Point, ...]:
     """Return the points of an arrow between two nodes.
 
@@ -421,13 +426,13 @@ def _route(
         for point in _curve(_centre(source), _centre(target), bend):
             cell = Box(*_cell(point), 1, 1)
             if cell not in cells:
-                if lost and overlaps(cell, walls(arena)):
+                if lost and overlaps(cell, split_dividers(area)):
                     break
                 cells[cell] = not overlaps(cell, (source, target))
             if cells[cell]:
                 points.append(point)
         path = [cell for cell, visible in cells.items() if visible]
-        faults = sum(overlaps(cell, others) or not arena.contains(cell) for cell in path)
+        faults = sum(overlaps(cell, others) or not area.contains(cell) for cell in path)
         faults += max(0, _ARROW_CELLS_MIN - len(path))
         if best is None or faults < best[0]:
             best = faults, tuple(points)

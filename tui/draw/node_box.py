@@ -83,27 +83,29 @@ def paint_node(frame: Frame, node: NodeBox, box: Box, *, colour: bool, blocks: b
     # White alone marks the selection only on a healthy node, and only in colour.
     pointed = node.selected and not (colour and node.condition == "up")
     if box.height == 1:
-        _paint_chip(frame, node, box, pointed=pointed, colour=colour)
+        _paint_chip(frame, node, box, highlighted=pointed, colour=colour)
     elif node.condition == "down":
-        _paint_hollow(frame, node, area, pointed=pointed, blocks=blocks)
+        _paint_hollow(frame, node, area, highlighted=pointed, blocks=blocks)
     else:
-        _paint_filled(frame, node, box, pointed=pointed, blocks=blocks)
+        _paint_filled(frame, node, box, highlighted=pointed, blocks=blocks)
     frame.hit(*area, node.name)
 
 
-def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, pointed: bool, colour: bool) -> None:
+def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, colour: bool) -> None:
     text_role, fill = node_colours(node)
     text = pad(f"{node.symbol or ' '}{node.label}", box.width - 1)
     if node.condition == "down" and not colour:
         text_role, fill = "bad", ""
     frame.text(box.x, box.y, text, text_role, bg=fill, bold=True)
-    if pointed:
+    if highlighted:
         frame.text(box.right - 2, box.y, "◂", text_role, bg=fill, bold=True)
     for tag in node.tags[:1]:
         frame.text(box.right - 1, box.y, tag.symbol, "badge", bg=tag.role, bold=True)
 
 
-def _paint_filled(frame: Frame, node: NodeBox, box: Box, *, pointed: bool, blocks: bool) -> None:
+def _paint_filled(
+    frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, blocks: bool
+) -> None:
     text_role, fill = node_colours(node)
     rows = [""] * box.height
     letters = _large_letters(frame, node.label, box) if blocks else []
@@ -116,7 +118,7 @@ def _paint_filled(frame: Frame, node: NodeBox, box: Box, *, pointed: bool, block
         rows[middle - 1] = first_fitting([node.caption], box.width)
     for row, text in enumerate(rows):
         frame.text(box.x, box.y + row, center(text, box.width), text_role, bg=fill, bold=True)
-    if pointed:
+    if highlighted:
         frame.text(box.x, box.y + box.height // 2, "▸", text_role, bg=fill, bold=True)
         frame.text(box.right - 1, box.y + box.height // 2, "◂", text_role, bg=fill, bold=True)
     x = box.x
@@ -128,7 +130,9 @@ def _paint_filled(frame: Frame, node: NodeBox, box: Box, *, pointed: bool, block
         x = frame.text(x, box.bottom - 1, text, "badge", bg=tag.role, bold=True)
 
 
-def _paint_hollow(frame: Frame, node: NodeBox, area: Box, *, pointed: bool, blocks: bool) -> None:
+def _paint_hollow(
+    frame: Frame, node: NodeBox, area: Box, *, highlighted: bool, blocks: bool
+) -> None:
     inner = area.inset(1, 1)
     letters = _large_letters(frame, node.label, area) if blocks else []
     name = f"{node.symbol} {node.label}"
@@ -140,7 +144,7 @@ def _paint_hollow(frame: Frame, node: NodeBox, area: Box, *, pointed: bool, bloc
     for y, text in zip(range(inner.y, inner.bottom), rows, strict=False):
         frame.text(area.x, y, f"█{' ' * inner.width}█", "bad")
         frame.text(inner.x, y, center(text, inner.width), "title", bold=True)
-    if pointed:
+    if highlighted:
         frame.text(inner.x, inner.y, "▸", "selection", bold=True)
         frame.text(inner.right - 1, inner.y, "◂", "selection", bold=True)
 

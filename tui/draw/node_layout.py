@@ -25,7 +25,7 @@ _WALLS_MAX: Final = 6
 _GOLDEN_TURN: Final = (3 - sqrt(5)) / 2
 
 
-class Arena(NamedTuple):
+class LayoutArea(NamedTuple):
     """The part of a picture in which nodes may be placed."""
 
     width: int
@@ -39,12 +39,12 @@ class Arena(NamedTuple):
     rotation: float = 0.0
     """Position of the first node, as a fraction of the distance between two nodes."""
 
-    def point(self, turn: float, distance: float) -> Point:
+    def point(self, angle: float, distance: float) -> Point:
         """Return a position in dots. `distance` is 0 at the centre and 1 at the edge."""
         across = self.radius if self.enclosed else min(self.width, 1.5 * self.radius)
         return (
-            self.width * DOTS_X / 2 + distance * across * sin(turn * tau),
-            self.height * DOTS_Y / 2 - distance * self.radius * cos(turn * tau),
+            self.width * DOTS_X / 2 + distance * across * sin(angle * tau),
+            self.height * DOTS_Y / 2 - distance * self.radius * cos(angle * tau),
         )
 
     def contains(self, box: Box) -> bool:
@@ -88,68 +88,68 @@ def _box_at(point: Point, width: int, height: int) -> Box:
 
 
 @lru_cache(maxsize=16)
-def walls(arena: Arena) -> tuple[Box, ...]:
+def split_dividers(area: LayoutArea) -> tuple[Box, ...]:
     """Return the boxes that mark a network split: first the central label, then each cell of the
     dividing lines.
 
     The result is empty if the network is not split.
     """
-    if len(arena.sides) < 2:
+    if len(area.sides) < 2:
         return ()
-    label = Box(arena.width // 2 - len(SPLIT_LABEL) // 2, arena.height // 2, len(SPLIT_LABEL), 1)
+    label = Box(area.width // 2 - len(SPLIT_LABEL) // 2, area.height // 2, len(SPLIT_LABEL), 1)
     cells: dict[Box, None] = {}
-    for side in range(len(arena.sides) if len(arena.sides) <= _WALLS_MAX else 0):
-        for step in range(int(arena.radius) - 1):
-            x, y = arena.point(0.5 + side / len(arena.sides), step / arena.radius)
+    for side in range(len(area.sides) if len(area.sides) <= _WALLS_MAX else 0):
+        for step in range(int(area.radius) - 1):
+            x, y = area.point(0.5 + side / len(area.sides), step / area.radius)
             cells[Box(int((x + 0.01) // DOTS_X), int(y // DOTS_Y), 1, 1)] = None
     return label, *(cell for cell in cells if not overlaps(cell, [label]))
 
 
 @lru_cache(maxsize=16)
-def circle_layout(arena: Arena, label_width: int) -> tuple[Box, ...] | None:
+def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
     """Return a box for every node on the circle, or None if the boxes don't fit without
     overlapping.
     """
-    count = sum(arena.sides)
+    count = sum(area.sides)
     if count > CIRCLE_NODES_MAX:
         return None
-    offset = arena.rotation if len(arena.sides) == 1 else 0.5
+    offset = area.rotation if len(area.sides) == 1 else 0.5
     turns = [
-        arena.turn(side, (index + offset) / size)
-        for side, size in enumerate(arena.sides)
+        area.turn(side, (index + offset) / size)
+        for side, size in enumerate(area.sides)
         for index in range(size)
     ]
     sizes = [(label_width + 3, 1)]
-    if count <= _TALL_NODES_MAX and arena.radius >= max(
-        34, 9 * label_width if arena.enclosed else 0
-    ):
+    if count <= _TALL_NODES_MAX and area.radius >= max(34, 9 * label_width if area.enclosed else 0):
         sizes.insert(0, (max(8, label_width + 4), 3))
-    if count <= _TALL_NODES_MAX and arena.radius >= 58:
+    if count <= _TALL_NODES_MAX and area.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
-    layouts = (_on_circle(arena, turns, width, height) for width, height in sizes)
+    layouts = (_on_circle(area, turns, width, height) for width, height in sizes)
     return next((boxes for boxes in layouts if boxes is not None), None)
 
 
-def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tuple[Box, ...] | None:
+def _on_circle(
+    area: LayoutArea, angles: list[float], width: int, height: int
+) -> tuple[Box, ...] | None:
     def reserved(box: Box) -> Box:
         """Return the space to reserve for a node. The space fits the larger outline of a dead node,
         so the layout doesn't shift when a node dies.
         """
         return box if height == 1 else Box(box.x - 1, box.y, width + 2, height + 1)
 
-    def farthest(turn: float) -> float:
+    def farthest(angle: float) -> float:
         distances = (percent / 100 for percent in range(90, 0, -2))
-        boxes = ((d, reserved(_box_at(arena.point(turn, d), width, height))) for d in distances)
-        return next((distance for distance, box in boxes if arena.contains(box)), 0.0)
+        boxes = ((d, reserved(_box_at(area.point(angle, d), width, height))) for d in distances)
+        return next((distance for distance, box in boxes if area.contains(box)), 0.0)
 
-    limits = [farthest(turn) for turn in turns] if len(turns) > 1 else [0.0] * len(turns)
+    limits = [farthest(turn) for turn in angles] if len(angles) > 1 else [0.0] * len(angles)
     # A true circle looks best. Pushing each node out as far as it goes makes room for more.
-    for distances in ([min([0.8, *limits])] * len(turns), limits):
+    for distances in ([min([0.8, *limits])] * len(angles), limits):
         boxes: list[Box] = []
-        taken = list(walls(arena))
-        for turn, distance in zip(turns, distances, strict=True):
-            box = _box_at(arena.point(turn, distance), width, height)
-            if not arena.contains(reserved(box)) or overlaps(reserved(box), taken):
+        taken = list(split_dividers(area))
+        for turn, distance in zip(angles, distances, strict=True):
+            box = _box_at(area.point(turn, distance), width, height)
+            if not area.contains(reserved(box)) or overlaps(reserved(box), taken):
                 break
             boxes.append(box)
             taken.append(reserved(box))
@@ -159,8 +159,10 @@ def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tup
         return None
     # As a last resort, let each node leave the circle for a free place nearby.
     boxes = []
-    for turn, distance in zip(turns, limits, strict=True):
-        near = box_near(arena, arena.point(turn, distance), width, [*walls(arena), *boxes], gap=0)
+    for turn, distance in zip(angles, limits, strict=True):
+        near = box_near(
+            area, area.point(turn, distance), width, [*split_dividers(area), *boxes], gap=0
+        )
         if near is None:
             return None
         boxes.append(near)
@@ -168,29 +170,29 @@ def _on_circle(arena: Arena, turns: list[float], width: int, height: int) -> tup
 
 
 @lru_cache(maxsize=4)
-def scatter(arena: Arena) -> tuple[Point, ...]:
+def scatter(area: LayoutArea) -> tuple[Point, ...]:
     """Return an evenly spread position for every node, like the seeds of a sunflower."""
-    margin = 0.06 if len(arena.sides) > 1 else 0.0
+    margin = 0.06 if len(area.sides) > 1 else 0.0
     return tuple(
-        arena.point(
-            arena.turn(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
+        area.point(
+            area.turn(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
             0.9 * sqrt(1 - index / size),
         )
-        for side, size in enumerate(arena.sides)
+        for side, size in enumerate(area.sides)
         for index in range(size)
     )
 
 
 def box_near(
-    arena: Arena, point: Point, width: int, taken: Sequence[Box], gap: int = 1
+    area: LayoutArea, point: Point, width: int, occupied: Sequence[Box], gap: int = 1
 ) -> Box | None:
     """Return an unoccupied one-row box near a point. In a network split, the box is on the same
     side as the point.
     """
     home = _box_at(point, width, 1)
     for box in nearby(home, width + 2, 3):
-        free = arena.contains(box) and not overlaps(box, taken, gap)
-        if free and arena.side_at(box) == arena.side_at(home):
+        free = area.contains(box) and not overlaps(box, occupied, gap)
+        if free and area.side_at(box) == area.side_at(home):
             return box
     return None
 

@@ -63,12 +63,12 @@ class Band(NamedTuple):
     def centre(self) -> Point:
         return self.width * DOTS_X / 2, self.height * DOTS_Y / 2
 
-    def cell_at(self, turn: float) -> tuple[int, int]:
+    def cell_at(self, angle: float) -> tuple[int, int]:
         """Return the cell at a position on the ring, halfway between its inner and outer edge.
-        `turn` is a fraction of the full circle.
+        `angle` is a fraction of the full circle.
         """
         (x, y), radius = self.centre, self.radius - self.thickness / 2
-        x, y = x + radius * sin(turn * tau), y - radius * cos(turn * tau)
+        x, y = x + radius * sin(angle * tau), y - radius * cos(angle * tau)
         return int(x // DOTS_X), int(y // DOTS_Y)
 
 

@@ -50,15 +50,15 @@ class LiveBuffer(FactTimeline):
 
     def __init__(
         self,
-        us: int = BUFFER_US,
+        retention_us: int = BUFFER_US,
         bytes_max: int = BUFFER_BYTES_MAX,
-        before: ClusterView | None = None,
+        initial_view: ClusterView | None = None,
         view_bytes_max: int = BUFFER_VIEW_BYTES_MAX,
     ) -> None:
-        """Create an empty buffer. `before` is the cluster's state before the first event."""
+        """Create an empty buffer. `initial_view` is the cluster's state before the first event."""
         super().__init__()
-        self._initial_view = before or ClusterView()
-        self._history_us = us
+        self._initial_view = initial_view or ClusterView()
+        self._history_us = retention_us
         self._bytes_max = bytes_max
         self._view_bytes_max = view_bytes_max
         self._chunks: list[FactChunk] = []
@@ -75,21 +75,21 @@ class LiveBuffer(FactTimeline):
         """Total size of the compressed facts and views, in bytes."""
         return self._bytes
 
-    def add(self, facts: Sequence[Fact], view: ClusterView, heard: int) -> None:
-        """Append a batch of facts that arrived at time `heard`. `view` is the state after the
+    def add(self, facts: Sequence[Fact], view: ClusterView, received_at: int) -> None:
+        """Append a batch of facts that arrived at time `received_at`. `view` is the state after the
         batch.
         """
         if not facts:
             return
         chunker = self._chunker
         if not self._views:
-            first = min(facts[0].at, heard)
+            first = min(facts[0].at, received_at)
             chunker.begin(self._initial_view, first)
             self._initial_view = ClusterView()
             self.begin_us = self.end_us = first
         self._unindex_open_chunk()
-        chunker.add(facts, view, heard)
-        chunker.tick(heard)
+        chunker.add(facts, view, received_at)
+        chunker.tick(received_at)
         if chunker.facts:
             self.starts.append(chunker.count - len(chunker.facts))
             self.times.append(chunker.times[0])
@@ -117,7 +117,7 @@ class LiveBuffer(FactTimeline):
         """Whether a view is waiting to be compressed."""
         return self._pending_view is not None
 
-    def rest(self) -> None:
+    def compress_pending(self) -> None:
         """Do one step of the deferred work on the latest cluster snapshot. A step either serializes
         or compresses the snapshot, and takes 2 to 4 ms.
         """
@@ -148,7 +148,7 @@ class LiveBuffer(FactTimeline):
 
     def _finish_compression(self) -> None:
         while self.has_pending_view:
-            self.rest()
+            self.compress_pending()
 
     # --- storing and reading chunks, views and marks -----------------------------------------------
 
@@ -158,15 +158,15 @@ class LiveBuffer(FactTimeline):
         self.times.append(chunk.t0)
         self._bytes += len(chunk.blob)
 
-    def keep(self, view: ClusterView, t: int, seq: int) -> None:
+    def keep(self, view: ClusterView, time_us: int, seq: int) -> None:
         """Store a view, and defer its compression until the dashboard is idle."""
         self._finish_compression()
-        self._views.append(PackedView(t, seq, 1, b""))
+        self._views.append(PackedView(time_us, seq, 1, b""))
         self.kept.append(seq)
         self._pending_view = view
 
-    def mark(self, note: RecordedMark) -> None:
-        insort(self.marks, note, key=lambda mark: mark.t)
+    def mark(self, mark: RecordedMark) -> None:
+        insort(self.marks, mark, key=lambda each: each.t)
 
     def read_span(self, chunk: int) -> ChunkFacts:
         return unpack(self._chunks[chunk].blob)

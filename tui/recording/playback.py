@@ -45,7 +45,7 @@ BEFORE_US: Final = 500_000
 """
 
 
-class TimelinePlace(Struct, frozen=True):
+class TimelinePosition(Struct, frozen=True):
     """A point on the timeline: the number of facts so far, and a time in microseconds."""
 
     seq: int
@@ -55,10 +55,10 @@ class TimelinePlace(Struct, frozen=True):
 class Player(Struct, frozen=True):
     """The immutable playback state: position, speed and whether playback is running."""
 
-    spot: TimelinePlace | None = None
+    position: TimelinePosition | None = None
     """Current position, or None if the player follows the end of the timeline."""
     playing: bool = False
-    pace: int = NORMAL_SPEED_INDEX
+    speed_index: int = NORMAL_SPEED_INDEX
     """Index of the current speed in `PLAYBACK_SPEEDS`."""
     stepped: bool = False
     """Whether the last move was a single step, in which case the dashboard shows that step's fact.
@@ -69,7 +69,7 @@ class Player(Struct, frozen=True):
 
     @property
     def speed_label(self) -> str:
-        return _SPEED_LABELS[self.pace]
+        return _SPEED_LABELS[self.speed_index]
 
 
 def press(player: Player, move: Move, timeline: FactTimeline, now: int) -> tuple[Player, str]:
@@ -95,108 +95,112 @@ def advance(player: Player, timeline: FactTimeline, us: int, now: int) -> Player
     """Return the playback state after `us` microseconds of real time have passed. `now` is the
     current time of the live cluster.
     """
-    position = player.spot
+    position = player.position
     if position is None or not player.playing:
         return player
-    numerator, denominator = PLAYBACK_SPEEDS[player.pace]
+    numerator, denominator = PLAYBACK_SPEEDS[player.speed_index]
     elapsed_us, carry = divmod(us * numerator + player.carry, denominator)
     t = position.t + elapsed_us
     end = now if timeline.growing else timeline.end_us
     if t >= end:
         return _player_at_end(timeline)
     return replace(
-        player, spot=TimelinePlace(timeline.position_at(t), t), carry=carry, stepped=False
+        player, position=TimelinePosition(timeline.position_at(t), t), carry=carry, stepped=False
     )
 
 
-def seek(player: Player, t: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
-    """Pause at time `t`, or at the nearest available time. Return the new player and a notice."""
+def seek(player: Player, time_us: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+    """Pause at time `time_us`, or at the nearest available time. Return the new player and a notice."""
     end = now if timeline.growing else timeline.end_us
     notice = ""
-    if t > end:
+    if time_us > end:
         notice = "This is the end of the history."
-    t = min(t, end)
-    position = TimelinePlace(timeline.position_at(t), t)
+    time_us = min(time_us, end)
+    position = TimelinePosition(timeline.position_at(time_us), time_us)
     first = first_drawable_position(timeline)
-    if position.seq < first.seq or t < first.t:
+    if position.seq < first.seq or time_us < first.t:
         position, notice = first, EARLIEST_MOMENT
-    return replace(player, spot=position, playing=False, stepped=False, carry=0), notice
+    return replace(player, position=position, playing=False, stepped=False, carry=0), notice
 
 
 def play_at_speed(
-    player: Player, times: float, timeline: FactTimeline, now: int
+    player: Player, speed: float, timeline: FactTimeline, now: int
 ) -> tuple[Player, str]:
-    """Play at the supported speed that is closest to `times`. Return the new player and a notice."""
+    """Play at the supported speed that is closest to `speed`. Return the new player and a notice."""
     pace = min(
         range(len(PLAYBACK_SPEEDS)),
-        key=lambda i: abs(PLAYBACK_SPEEDS[i][0] / PLAYBACK_SPEEDS[i][1] - times),
+        key=lambda i: abs(PLAYBACK_SPEEDS[i][0] / PLAYBACK_SPEEDS[i][1] - speed),
     )
-    if player.spot is None and pace >= NORMAL_SPEED_INDEX:
+    if player.position is None and pace >= NORMAL_SPEED_INDEX:
         return player, "The live view cannot play faster than real time."
     position = _current_position(player, timeline, now)
     return replace(
-        player, spot=position, pace=pace, playing=True, carry=0
+        player, position=position, speed_index=pace, playing=True, carry=0
     ), f"Playing at {_SPEED_LABELS[pace]}."
 
 
-def _current_position(player: Player, timeline: FactTimeline, now: int) -> TimelinePlace:
+def _current_position(player: Player, timeline: FactTimeline, now: int) -> TimelinePosition:
     """Return the current playback position. A player that follows live events is at the end of the
     timeline. A position that the buffer has already discarded becomes the start of the buffer.
     """
-    position = player.spot or TimelinePlace(
+    position = player.position or TimelinePosition(
         timeline.count, now if timeline.growing else timeline.end_us
     )
     return (
         position
         if position.seq >= timeline.first
-        else TimelinePlace(timeline.first, timeline.begin_us)
+        else TimelinePosition(timeline.first, timeline.begin_us)
     )
 
 
-def first_drawable_position(timeline: FactTimeline) -> TimelinePlace:
+def first_drawable_position(timeline: FactTimeline) -> TimelinePosition:
     """Return the first position at which a node has reported enough state to draw a screen."""
     seq = timeline.opening()
-    return TimelinePlace(seq, timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us)
+    return TimelinePosition(
+        seq, timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
+    )
 
 
 def _player_at_end(timeline: FactTimeline) -> Player:
     """Return a playback state that is at the end of the timeline. For a live cluster, playback
     keeps following new events. For a recording, playback is paused.
     """
-    return Player() if timeline.growing else Player(TimelinePlace(timeline.count, timeline.end_us))
+    return (
+        Player() if timeline.growing else Player(TimelinePosition(timeline.count, timeline.end_us))
+    )
 
 
 def _toggle_pause(player: Player, timeline: FactTimeline, now: int) -> Player:
     position = _current_position(player, timeline, now)
-    playing = player.spot is not None and not player.playing
+    playing = player.position is not None and not player.playing
     if playing and not timeline.growing and position.seq >= timeline.count:
         position = first_drawable_position(
             timeline
         )  # A recording that has ended restarts from the beginning.
-    return replace(player, spot=position, playing=playing, stepped=False)
+    return replace(player, position=position, playing=playing, stepped=False)
 
 
 def _step(player: Player, direction: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
     position = _current_position(player, timeline, now)
     seq = position.seq + direction
-    paused = replace(player, spot=position, playing=False)
+    paused = replace(player, position=position, playing=False)
     if seq > timeline.count:
         return paused, LATEST_FACT if timeline.growing else LAST
     if seq < timeline.first or (direction < 0 and seq < timeline.opening()):
         return paused, EARLIEST_FACT
     t = timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
-    return replace(paused, spot=TimelinePlace(seq, t), stepped=seq > timeline.first), ""
+    return replace(paused, position=TimelinePosition(seq, t), stepped=seq > timeline.first), ""
 
 
 def _jump_to_mark(player: Player, mark: RecordedMark, timeline: FactTimeline) -> tuple[Player, str]:
-    position = TimelinePlace(timeline.position_at(mark.t), mark.t)
-    return replace(player, spot=position, stepped=False, carry=0), mark.label
+    position = TimelinePosition(timeline.position_at(mark.t), mark.t)
+    return replace(player, position=position, stepped=False, carry=0), mark.label
 
 
 def _next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, str]:
-    if player.spot is None:
+    if player.position is None:
         return player, "No later mark. Press [ for the latest mark."
-    index = bisect_right(timeline.marks, player.spot.t, key=lambda mark: mark.t)
+    index = bisect_right(timeline.marks, player.position.t, key=lambda mark: mark.t)
     if index < len(timeline.marks):
         return _jump_to_mark(player, timeline.marks[index], timeline)
     if timeline.growing:
@@ -216,14 +220,14 @@ def _previous_mark(player: Player, timeline: FactTimeline, now: int) -> tuple[Pl
 def _change_speed(
     player: Player, direction: int, timeline: FactTimeline, now: int
 ) -> tuple[Player, str]:
-    if player.spot is None and direction > 0:
+    if player.position is None and direction > 0:
         return player, "The live view cannot play faster than real time."
-    pace = min(max(player.pace + direction, 0), len(PLAYBACK_SPEEDS) - 1)
+    pace = min(max(player.speed_index + direction, 0), len(PLAYBACK_SPEEDS) - 1)
     position = _current_position(player, timeline, now)
     # Slowing down the live view starts slow-motion playback from the current position.
-    playing = player.playing or player.spot is None
+    playing = player.playing or player.position is None
     notice = "" if playing else f"Speed set to {_SPEED_LABELS[pace]}. Press space to play."
-    return replace(player, spot=position, pace=pace, playing=playing, carry=0), notice
+    return replace(player, position=position, speed_index=pace, playing=playing, carry=0), notice
 
 
 class TimelineView:
@@ -238,12 +242,12 @@ class TimelineView:
     def __init__(
         self,
         timeline: FactTimeline | None = None,
-        before: ClusterView | None = None,
-        kept: Sequence[RecordedMark] = (),
+        initial_view: ClusterView | None = None,
+        kept_marks: Sequence[RecordedMark] = (),
     ) -> None:
-        self.buffer = LiveBuffer(before=before) if timeline is None else None
+        self.buffer = LiveBuffer(initial_view=initial_view) if timeline is None else None
         self.timeline: FactTimeline = timeline or self.buffer or LiveBuffer()
-        self.timeline.marks.extend(kept)
+        self.timeline.marks.extend(kept_marks)
         self.player = Player()
         if timeline is not None:
             self.player = Player(first_drawable_position(timeline), playing=True)
@@ -256,28 +260,28 @@ class TimelineView:
         """Whether the display follows new events as they arrive, instead of showing a fixed
         playback position.
         """
-        return self.player.spot is None
+        return self.player.position is None
 
     @property
     def at_end(self) -> bool:
         """Whether playback has reached the last event. This is false while the display follows live
         events.
         """
-        return self.player.spot is not None and self.player.spot.seq >= self.timeline.count
+        return self.player.position is not None and self.player.position.seq >= self.timeline.count
 
     def observe(self, facts: Sequence[Fact], view: ClusterView, now: int) -> None:
         if self.buffer is not None:
             self.buffer.add(facts, view, now)
 
-    def rest(self) -> None:
+    def compress_pending(self) -> None:
         """Perform one step of the buffer's deferred compression. Call this between frames."""
         if self.buffer is not None:
-            self.buffer.rest()
+            self.buffer.compress_pending()
 
     def press(self, move: Move, now: int) -> str:
         """Apply a playback command, and return a notice for the user, which may be empty."""
         self.player, notice = press(self.player, move, self.timeline, now)
-        position = self.player.spot
+        position = self.player.position
         jumped = position is not None and any(
             mark.t == position.t and mark.label == notice for mark in self.timeline.marks
         )
@@ -289,8 +293,8 @@ class TimelineView:
         self.player = player
         self._label = ""
 
-    def note(self, t: int, word: str) -> str:
-        """Add a user mark with the label `word` at time `t`, and return a notice for the user."""
+    def add_mark(self, time_us: int, label: str) -> str:
+        """Add a user mark with the label `label` at time `time_us`, and return a notice for the user."""
         marks = self.timeline.marks
         if not self.timeline.count:
             return "There is nothing to mark yet."
@@ -298,7 +302,7 @@ class TimelineView:
             return f"The limit of {MARKS_KEPT:,} marks has been reached."
         insort(
             marks,
-            RecordedMark(t, word or "marked by hand", "user", self.timeline.count),
+            RecordedMark(time_us, label or "marked by hand", "user", self.timeline.count),
             key=_mark_time,
         )
         if self.buffer is None:
@@ -309,44 +313,44 @@ class TimelineView:
         """Return the marks that the user added. They are preserved when a simulation restarts."""
         return [mark for mark in self.timeline.marks if mark.kind == "user"]
 
-    def seek(self, t: int, now: int) -> str:
-        """Pause at time `t`, and return a notice for the user."""
-        self.player, notice = seek(self.player, t, self.timeline, now)
+    def seek(self, time_us: int, now: int) -> str:
+        """Pause at time `time_us`, and return a notice for the user."""
+        self.player, notice = seek(self.player, time_us, self.timeline, now)
         self._label = ""
         return notice
 
-    def pace(self, times: float, now: int) -> str:
-        """Play at the supported speed that is closest to `times`, and return a notice for the user.
+    def set_speed(self, speed: float, now: int) -> str:
+        """Play at the supported speed that is closest to `speed`, and return a notice for the user.
 
         The live view can only be slowed down.
         """
-        self.player, notice = play_at_speed(self.player, times, self.timeline, now)
+        self.player, notice = play_at_speed(self.player, speed, self.timeline, now)
         return notice
 
-    def advance(self, us: int, now: int) -> None:
+    def advance(self, elapsed_us: int, now: int) -> None:
         if self.player.playing:
             self._label = ""
-            self.player = advance(self.player, self.timeline, us, now)
+            self.player = advance(self.player, self.timeline, elapsed_us, now)
 
     def moment(self, view: ClusterView, now: int) -> tuple[ClusterView, int]:
         """Return the cluster state to display, and its time. Normally these are the live `view` and
         `now`. If the user has paused or rewound, they come from the playback position.
         """
-        position = self.player.spot
+        position = self.player.position
         if position is None:
             return view, now
         if (
             position.seq < self.timeline.first
         ):  # The buffer has dropped this position in the meantime.
-            position = TimelinePlace(self.timeline.first, self.timeline.begin_us)
-            self.player = replace(self.player, spot=position, stepped=False)
+            position = TimelinePosition(self.timeline.first, self.timeline.begin_us)
+            self.player = replace(self.player, position=position, stepped=False)
         if position.seq != self._view_position:
             self._view_position, self._view = position.seq, self.timeline.view(position.seq)
         return self._view, max(position.t, self._view.at)
 
     def line(self, now: int) -> TimelineStatus:
         timeline, player = self.timeline, self.player
-        position = player.spot
+        position = player.position
         end = max(now, timeline.end_us) if timeline.growing else timeline.end_us
         stepped = position is not None and player.stepped and position.seq > timeline.first
         return TimelineStatus(

@@ -26,7 +26,7 @@ COPIES_MAX: Final = 1_000
 
 
 def write_repaired(
-    path: Path, header: RecordingHeader, records: RecordReader, found: DamageSurvey
+    path: Path, header: RecordingHeader, records: RecordReader, scan: DamageSurvey
 ) -> str:
     """Replace a recording with a copy of its valid records, and return a message for the user.
 
@@ -39,22 +39,22 @@ def write_repaired(
     file = create(temporary)
     try:
         with file:
-            _copy_records(Writer(file, header), records, found)
+            _copy_records(Writer(file, header), records, scan)
         temporary.chmod(path.stat().st_mode & 0o777)
-        backup = "" if found.is_intact else _back_up(path)
+        backup = "" if scan.is_intact else _back_up(path)
         temporary.replace(path)
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
-    verb = "is" if found.facts == 1 else "are"
-    message = f"repaired {path}: {counted(found.facts, 'fact')} {verb} intact"
-    if found.damage_summary:
-        message += f"; {found.damage_summary}"
+    verb = "is" if scan.facts == 1 else "are"
+    message = f"repaired {path}: {counted(scan.facts, 'fact')} {verb} intact"
+    if scan.damage_summary:
+        message += f"; {scan.damage_summary}"
     return f"{message}; the original file was saved as {backup}" if backup else message
 
 
 def _copy_records(writer: Writer, records: RecordReader, scan: DamageSurvey) -> None:
-    for offset in scan.strange:
+    for offset in scan.unsupported_offsets:
         _, _, next_offset = records.record(offset)
         writer.copy_raw_record(records.at(offset, next_offset - offset))
     for t, seq, offset, kind in scan.entries:

@@ -64,19 +64,19 @@ class DamageSurvey(Struct):
     """The result of scanning a file: its valid records in order, and the extent of any damage."""
 
     entries: list[Entry]
-    strange: list[int]
+    unsupported_offsets: list[int]
     """Offsets of valid records whose type this version doesn't support."""
     facts: int = 0
     views: int = 0
     missing: int = 0
     """Number of facts that are missing between two readable records."""
-    places: int = 0
+    damaged_ranges: int = 0
     """Number of byte ranges that contain no valid record."""
     lost_bytes: int = 0
     """Total size of the damaged ranges, in bytes."""
     tail_bytes: int = 0
     """Size in bytes of the damaged range at the end of the file, or 0 if there is none."""
-    twice: int = 0
+    duplicates: int = 0
     """Number of duplicate facts in the file."""
     ended: bool = False
     """Whether the file ends with a footer and the magic bytes."""
@@ -84,22 +84,22 @@ class DamageSurvey(Struct):
     @property
     def is_intact(self) -> bool:
         """Whether the file has no damaged, missing or duplicate records. The footer may be absent."""
-        return not (self.places or self.missing or self.twice)
+        return not (self.damaged_ranges or self.missing or self.duplicates)
 
     @property
     def damage_summary(self) -> str:
         """A description of the damage, or an empty string if the file is intact."""
         parts: list[str] = []
-        if self.places:
-            where = "one place" if self.places == 1 else f"{self.places:,} places"
+        if self.damaged_ranges:
+            where = "one place" if self.damaged_ranges == 1 else f"{self.damaged_ranges:,} places"
             verb = "is" if self.lost_bytes == 1 else "are"
             parts.append(f"{counted(self.lost_bytes, 'byte')} in {where} {verb} unreadable")
         if self.missing:
             verb = "is" if self.missing == 1 else "are"
             parts.append(f"{counted(self.missing, 'fact')} {verb} missing")
-        if self.twice:
-            verb = "was" if self.twice == 1 else "were"
-            parts.append(f"{counted(self.twice, 'fact')} {verb} duplicated")
+        if self.duplicates:
+            verb = "was" if self.duplicates == 1 else "were"
+            parts.append(f"{counted(self.duplicates, 'fact')} {verb} duplicated")
         return ", ".join(parts)
 
 
@@ -188,7 +188,7 @@ def _iter_valid_records(
             kind, body, next_offset = records.record(offset)
         except DamagedError:
             valid_offset = records.find_next_record(offset + 1)
-            scan.places += 1
+            scan.damaged_ranges += 1
             scan.lost_bytes += valid_offset - offset
             scan.tail_bytes = valid_offset - offset if valid_offset == records.size else 0
             offset = valid_offset
@@ -207,8 +207,8 @@ def _iter_valid_records(
 class _Sequencer:
     """A filter for scanned records that renumbers facts, drops duplicates and detects gaps."""
 
-    def __init__(self, found: DamageSurvey) -> None:
-        self._scan = found
+    def __init__(self, result: DamageSurvey) -> None:
+        self._scan = result
         self._expected_seq = -1
         """Expected sequence number of the next record in the file's numbering, or -1 before the
         first.
@@ -230,7 +230,7 @@ class _Sequencer:
                 self._seen_marks.add((body.t, body.label))
                 scan.entries.append((body.t, self._position, offset, kind))
             case None:
-                scan.strange.append(offset)
+                scan.unsupported_offsets.append(offset)
             case PackedView() | RecordedMark() | RecordingHeader() | RecordingIndex():
                 pass
 
@@ -238,7 +238,7 @@ class _Sequencer:
         if not 0 < chunk.count <= CHUNK_COUNT_MAX:
             return
         if not self._advance_to(chunk.seq0, chunk.t0):
-            self._scan.twice += chunk.count
+            self._scan.duplicates += chunk.count
             return
         self._scan.entries.append((chunk.t0, self._position, offset, "E"))
         self._scan.facts += chunk.count
@@ -246,7 +246,7 @@ class _Sequencer:
         self._position += chunk.count
         self._last_time = max(chunk.t1, chunk.t0)
 
-    def _advance_to(self, seq: int, t: int) -> bool:
+    def _advance_to(self, seq: int, time_us: int) -> bool:
         """Advance the scan to a record's sequence number and time. If sequence numbers were
         skipped, add an entry for the gap.
 
@@ -254,23 +254,25 @@ class _Sequencer:
         """
         if self._expected_seq < 0:
             self._expected_seq = self._position = seq
-        if seq < self._expected_seq or t < self._last_time:
+        if seq < self._expected_seq or time_us < self._last_time:
             return False
         if seq > self._expected_seq:
             missing = seq - self._expected_seq
-            self._scan.entries.append((t, self._position, missing, "lost"))
+            self._scan.entries.append((time_us, self._position, missing, "lost"))
             self._scan.missing += missing
             self._expected_seq = seq
             self._position += 1
-        self._last_time = t
+        self._last_time = time_us
         return True
 
 
-def gap_facts(missing: int, t: int) -> ChunkFacts:
+def gap_facts(missing: int, time_us: int) -> ChunkFacts:
     """Return a chunk that fills a gap in a damaged recording. The chunk contains one `FactsLost`
     event with the number of missing events.
     """
-    return ChunkFacts([Fact(OBSERVER, 0, 0, t, t, FactsLost(missing), (), "inferred")], [t])
+    return ChunkFacts(
+        [Fact(OBSERVER, 0, 0, time_us, time_us, FactsLost(missing), (), "inferred")], [time_us]
+    )
 
 
 def last_index_offset(records: RecordReader) -> int:

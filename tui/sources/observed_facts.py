@@ -230,9 +230,9 @@ class _TrafficMeter:
     def __init__(self) -> None:
         self._readings: dict[NodeId, _Reading] = {}
 
-    def measure(self, rows: list[PolledNode], at: int) -> tuple[LinkTraffic, ...]:
+    def measure(self, rows: list[PolledNode], time_us: int) -> tuple[LinkTraffic, ...]:
         """Return the traffic of each link. A rate is unknown until there are two readings."""
-        self._readings = {row.name: self._read(row, row.traffic_at or at) for row in rows}
+        self._readings = {row.name: self._read(row, row.traffic_at or time_us) for row in rows}
         links: list[LinkTraffic] = []
         for row in rows:
             hints = {hint.target: hint.count for hint in row.hints if hint.count}
@@ -252,13 +252,13 @@ class _TrafficMeter:
             links.sort(key=lambda k: (k.hints, k.queued_bytes, k.bytes_per_s), reverse=True)
         return tuple(links[:LINKS_MAX])
 
-    def _read(self, row: PolledNode, at: int) -> _Reading:
+    def _read(self, row: PolledNode, time_us: int) -> _Reading:
         last = self._readings.get(row.name)
-        if last is None or not last.counters or at < last.at:
-            return _Reading(at, row.traffic, {})
-        if at - last.at < RATE_WINDOW_US:
+        if last is None or not last.counters or time_us < last.at:
+            return _Reading(time_us, row.traffic, {})
+        if time_us - last.at < RATE_WINDOW_US:
             return last
-        seconds = (at - last.at) / 1e6
+        seconds = (time_us - last.at) / 1e6
         rates = {
             peer: (
                 _rate(old.messages_sent, new.messages_sent, seconds),
@@ -267,7 +267,7 @@ class _TrafficMeter:
             for peer, new in row.traffic.items()
             if (old := last.counters.get(peer)) is not None
         }
-        return _Reading(at, row.traffic, rates)
+        return _Reading(time_us, row.traffic, rates)
 
 
 def _rate(old: int, new: int, seconds: float) -> float:

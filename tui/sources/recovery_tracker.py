@@ -105,7 +105,7 @@ class RecoveryTracker:
             if _has_left(poll, name):
                 _drop_unfinished_hint_stages(failure)
             else:
-                _update_hint_stages(failure, hints[name], unit, poll.at, is_away=is_away)
+                _update_hint_stages(failure, hints[name], unit, poll.at, is_down=is_away)
             own = [stage for stage in stages if stage.subject == name]
             is_absent = name in down or name in poll.silent
             _update_reported_stages(failure, own[:STAGES_MAX], poll.at, is_absent=is_absent)
@@ -115,13 +115,13 @@ class RecoveryTracker:
                 changed.append(recovery)
         return changed
 
-    def _open(self, name: NodeId, at: int, hosted: list[NamedProcess]) -> None:
+    def _open(self, name: NodeId, time_us: int, hosted: list[NamedProcess]) -> None:
         self._failures.pop(name, None)
         if len(self._failures) >= RECOVERIES_MAX:
             del self._failures[next(iter(self._failures))]
         hosted = sorted(hosted, key=lambda p: (p.registry, len(p.name), p.name))
         moves = [ProcessMove(p.registry, p.name, p.restarted_by, NOBODY, 0) for p in hosted]
-        self._failures[name] = _Failure(name, self._responded_at.get(name, at), moves)
+        self._failures[name] = _Failure(name, self._responded_at.get(name, time_us), moves)
 
     def _record_hosts(self, poll: Poll, processes: Sequence[NamedProcess]) -> None:
         if processes is self._processes and self._hosted.keys() >= poll.rows.keys():
@@ -150,9 +150,9 @@ def _find_restarts(
     ]
 
 
-def _update_process_stages(failure: _Failure, at: int) -> None:
+def _update_process_stages(failure: _Failure, time_us: int) -> None:
     subject, stages = failure.subject, failure.derived
-    overdue = at - failure.began >= RESTART_WAIT_US
+    overdue = time_us - failure.began >= RESTART_WAIT_US
     tracked = [move for move in failure.moves if move.at or (move.restarted_by and not overdue)]
     stages.pop(RESTART, None)
     stages.pop(NOT_RESTARTED, None)
@@ -194,7 +194,7 @@ def _drop_unfinished_hint_stages(failure: _Failure) -> None:
 
 
 def _update_hint_stages(
-    failure: _Failure, count: int, unit: str, at: int, *, is_away: bool
+    failure: _Failure, count: int, unit: str, time_us: int, *, is_down: bool
 ) -> None:
     subject, stages = failure.subject, failure.derived
     store, deliver = stages.get(STORE_HINTS), stages.get(DELIVER_HINTS)
@@ -203,19 +203,19 @@ def _update_hint_stages(
         store, deliver = None, RecoveryStage(subject, DELIVER_HINTS, "waiting", unit=unit)
     if deliver is None or deliver.state in ("done", "manual"):
         return
-    if is_away:
+    if is_down:
         detail = f"Other nodes store the writes for {subject} as hints."
-        store = store or RecoveryStage(subject, STORE_HINTS, "running", detail, 0, 0, unit, at)
+        store = store or RecoveryStage(subject, STORE_HINTS, "running", detail, 0, 0, unit, time_us)
         store = replace(store, state="running", done=max(store.done, count), ended_at=0)
         detail = f"The hints are delivered when {subject} returns."
         deliver = RecoveryStage(subject, DELIVER_HINTS, "waiting", detail, 0, count, unit)
         if not count:
-            store = replace(store, state="done", ended_at=at)
+            store = replace(store, state="done", ended_at=time_us)
             detail = f"The hints disappeared before {subject} returned, so it needs a repair."
             deliver = replace(deliver, state="manual", detail=detail)
     else:
         if store is not None and store.state == "running":
-            store = replace(store, state="done", ended_at=at)
+            store = replace(store, state="done", ended_at=time_us)
         total = max(deliver.total, count)
         deliver = RecoveryStage(
             subject,
@@ -227,15 +227,15 @@ def _update_hint_stages(
             total - count,
             total,
             unit,
-            deliver.started_at or at,
-            0 if count else at,
+            deliver.started_at or time_us,
+            0 if count else time_us,
         )
     stages.pop(DELIVER_HINTS, None)
     stages |= {stage.label: stage for stage in (store, deliver) if stage is not None}
 
 
 def _update_reported_stages(
-    failure: _Failure, reported: list[RecoveryStage], at: int, *, is_absent: bool
+    failure: _Failure, reported: list[RecoveryStage], time_us: int, *, is_absent: bool
 ) -> None:
     """Store the recovery stages that an adapter reports, and add their start and end times.
 
@@ -249,14 +249,14 @@ def _update_reported_stages(
         before = old.get(label, stage)
         if label not in current:
             if stage.state == "running" and not is_interrupted:
-                stages[label] = replace(stage, state="done", done=stage.total, ended_at=at)
+                stages[label] = replace(stage, state="done", done=stage.total, ended_at=time_us)
             elif stage.state == "done":
                 stages[label] = stage
         elif stage.state == "running":
             started = stage.started_at or (before.started_at if before.state == "running" else 0)
-            stages[label] = replace(stage, started_at=started or at, ended_at=0)
+            stages[label] = replace(stage, started_at=started or time_us, ended_at=0)
         elif stage.state == "done":
-            ended = stage.ended_at or before.ended_at or at
+            ended = stage.ended_at or before.ended_at or time_us
             started = stage.started_at or before.started_at or ended
             stages[label] = replace(stage, started_at=started, ended_at=ended)
         else:

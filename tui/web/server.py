@@ -131,8 +131,8 @@ class DashboardSite(Site):
         self._viewers: set[ViewerProcess] = set()
         self._downloads = DownloadManager()
 
-    async def end(self, why: str = "") -> None:
-        del why
+    async def end(self, reason: str = "") -> None:
+        del reason
         await asyncio.gather(*(viewer.end() for viewer in [*self._viewers]))
 
     def app(self) -> web.Application:
@@ -151,8 +151,8 @@ class DashboardSite(Site):
             return request.match_info.get("token", "")
         return super().given_token(request)
 
-    def room_for(self, *, acts: bool) -> bool:
-        return len(self.pages) < VIEWERS_MAX + (CONTROL_VIEWERS_MAX if acts else 0)
+    def room_for(self, *, can_inject_faults: bool) -> bool:
+        return len(self.pages) < VIEWERS_MAX + (CONTROL_VIEWERS_MAX if can_inject_faults else 0)
 
     async def page(self, request: web.Request) -> web.Response:
         acts = self.admit(request)
@@ -183,7 +183,7 @@ class DashboardSite(Site):
         )
         self._viewers.add(viewer)
         try:
-            self._connect(viewer, acts=page.acts)
+            self._connect(viewer, can_inject_faults=page.acts)
             await viewer.start(
                 *_parse_size(request.query.get("width"), request.query.get("height"))
             )
@@ -196,7 +196,7 @@ class DashboardSite(Site):
             await viewer.end()
             self._viewers.discard(viewer)
 
-    def _connect(self, viewer: ViewerProcess, *, acts: bool) -> None:
+    def _connect(self, viewer: ViewerProcess, *, can_inject_faults: bool) -> None:
         """Configure a viewer's data source: either the recording's path or a socket to the
         dashboard.
         """
@@ -213,13 +213,13 @@ class DashboardSite(Site):
         with dashboard_socket:
             socket.send_fds(
                 self._handover,
-                [PERMISSION_CONTROL if acts else PERMISSION_READ],
+                [PERMISSION_CONTROL if can_inject_faults else PERMISSION_READ],
                 [dashboard_socket.fileno()],
             )
         viewer.watch = ViewerOptions(
             options.title,
             viewer.feed.fileno(),
-            acts,
+            can_inject_faults,
             options.simulated,
             appearance=options.appearance,
             refusal=TOKEN_REQUIRED_NOTICE if options.token else READ_ONLY_NOTICE,

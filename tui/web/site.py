@@ -83,9 +83,9 @@ class LatestText:
 class OpenPage:
     """The WebSocket connection and update state of one viewer."""
 
-    def __init__(self, line: web.WebSocketResponse, *, acts: bool) -> None:
+    def __init__(self, line: web.WebSocketResponse, *, can_inject_faults: bool) -> None:
         self.line = line
-        self.acts = acts
+        self.acts = can_inject_faults
         """Whether the viewer supplied the token."""
         self.seen = 0
         """Version of the content that was last sent to the viewer."""
@@ -150,9 +150,9 @@ class Site:
             raise web.HTTPForbidden(text=self.wrong_token)
         return True
 
-    def room_for(self, *, acts: bool) -> bool:
+    def room_for(self, *, can_inject_faults: bool) -> bool:
         """Return whether the server can accept another viewer."""
-        del acts
+        del can_inject_faults
         return len(self.pages) < self.viewers_max
 
     # --- request handlers --------------------------------------------------------------------------
@@ -171,12 +171,12 @@ class Site:
         acts = self.admit(request)
         if self.page_only and request.headers.get("Origin") is None:
             raise web.HTTPForbidden(text=self.no_page)
-        if not self.room_for(acts=acts):
+        if not self.room_for(can_inject_faults=acts):
             raise web.HTTPServiceUnavailable(text=self.full.format(self.viewers_max))
         websocket = web.WebSocketResponse(
             heartbeat=HEARTBEAT_S, max_msg_size=self.message_bytes_max, compress=self.compress
         )
-        page = OpenPage(websocket, acts=acts)
+        page = OpenPage(websocket, can_inject_faults=acts)
         self.pages.add(page)
         try:
             await websocket.prepare(request)
@@ -227,22 +227,22 @@ class Site:
         except ConnectionError:
             pass  # The task that receives from this viewer handles the disconnection.
 
-    async def end(self, why: str = "") -> None:
-        """Close all viewer connections, with `why` as the close reason."""
+    async def end(self, reason: str = "") -> None:
+        """Close all viewer connections, with `reason` as the close reason."""
         for page in list(self.pages):
             with suppress(TimeoutError, ConnectionError):
                 async with asyncio.timeout(CLOSES_WITHIN_S):
                     await page.line.close(
-                        code=WSCloseCode.GOING_AWAY, message=why.encode(), drain=False
+                        code=WSCloseCode.GOING_AWAY, message=reason.encode(), drain=False
                     )
 
 
-def is_trusted_host(asked: str, host: str) -> bool:
+def is_trusted_host(host_header: str, host: str) -> bool:
     """Return whether a Host header can only refer to this machine.
 
     Other names are rejected, because anyone can point a DNS name at this machine's address.
     """
-    name = asked.rsplit(":", 1)[0] if not asked.endswith("]") else asked
+    name = host_header.rsplit(":", 1)[0] if not host_header.endswith("]") else host_header
     if host in LOOPBACK:
         return name in LOOPBACK
     if name.lower() in (host.lower(), "localhost", socket.gethostname().lower()):
@@ -254,9 +254,9 @@ def is_trusted_host(asked: str, host: str) -> bool:
     return True
 
 
-def is_other_origin(origin: str | None, asked: str) -> bool:
+def is_other_origin(origin: str | None, host_header: str) -> bool:
     """Return whether a request is cross-origin. A request without an Origin header is not."""
-    return origin is not None and origin not in (f"http://{asked}", f"https://{asked}")
+    return origin is not None and origin not in (f"http://{host_header}", f"https://{host_header}")
 
 
 def origin_guard(host: str) -> Middleware:
@@ -292,14 +292,14 @@ def secure_response(
     return web.Response(text=text, content_type=kind, headers=headers)
 
 
-async def run(make: Callable[[SiteOptions, socket.socket], Site]) -> int:
+async def run(site_factory: Callable[[SiteOptions, socket.socket], Site]) -> int:
     """Run a site in this process until standard input closes, and return the exit status."""
     raise_open_file_limit()
     reader = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin.buffer)
     options = msgspec.json.decode(await reader.readline(), type=SiteOptions)
-    site = make(options, socket.socket(fileno=int(sys.argv[1])))
+    site = site_factory(options, socket.socket(fileno=int(sys.argv[1])))
     runner = web.AppRunner(site.app(), access_log=None)
     await runner.setup()
     try:

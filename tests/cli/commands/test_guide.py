@@ -12,7 +12,7 @@ import pytest
 import masterless
 from cluster.lab.directory import write_http_addresses
 from tui.cli import manual_pages
-from tui.cli.commands.guide import as_called
+from tui.cli.commands.guide import adapt_for_terminal
 
 
 def run(capsys: pytest.CaptureFixture[str], *words: str) -> str:
@@ -87,7 +87,7 @@ def test_help_wraps_to_a_narrow_terminal(
 def test_links_become_the_command_that_shows_the_linked_page() -> None:
     text = "[A](rooms.md#keys), [B](../applications/rooms.md), [C](#x), ![D](d.svg), `./demo.sh up`"
     shown = "A (`m help concepts/rooms`), B (`m help applications/rooms`), C, (Image: D), `m up`"
-    assert as_called(text, "m", "concepts/quorum") == shown
+    assert adapt_for_terminal(text, "m", "concepts/quorum") == shown
 
 
 @pytest.mark.wording

@@ -107,7 +107,7 @@ def nodes() -> Generator[list[dict[str, Any]]]:
         [*COMMAND, "up", "4", "--json"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,  # The command reports the killed node there.
+        stderr=subprocess.DEVNULL,  # `up` reports the killed node on stderr.
     ) as process:
         assert process.stdout is not None
         try:

@@ -88,15 +88,15 @@ def test_https_address_enables_tls(
 
 
 def test_value_gets_a_trailing_newline_only_on_a_terminal() -> None:
-    assert kv_value(HELLO, for_eyes=True) == b"hello\n"
-    assert kv_value(HELLO, for_eyes=False) == b"hello"
+    assert kv_value(HELLO, for_terminal=True) == b"hello\n"
+    assert kv_value(HELLO, for_terminal=False) == b"hello"
 
 
 def test_control_characters_are_replaced_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    """Otherwise, a client that can write a key could control the reader's terminal."""
+    """Unescaped control characters would let any writer of a key control the reader's terminal."""
     said = HELLO._replace(body="\x1b]0;mine\x07 \x9b31m tä\tb\n".encode())
-    assert kv_value(said, for_eyes=True).decode() == "·]0;mine· ·31m tä\tb\n"
-    assert kv_value(said, for_eyes=False) == said.body
+    assert kv_value(said, for_terminal=True).decode() == "·]0;mine· ·31m tä\tb\n"
+    assert kv_value(said, for_terminal=False) == said.body
     warn("n1 refused: \x1b[2J")
     show(["n1", "\x1b[2J"])
     told = capsys.readouterr()
@@ -115,13 +115,13 @@ def test_siblings_are_text_on_a_terminal_and_json_otherwise() -> None:
         for text in ("cmVk", "Ymx1ZQ==", None)
     ]
     both = KvResponse("get", 300, "", "ga1u", json.dumps({"siblings": shown}).encode())
-    lines = kv_value(both, for_eyes=True).decode().splitlines()
+    lines = kv_value(both, for_terminal=True).decode().splitlines()
     assert [line.split("  ")[1:] for line in lines] == [
         ["n1", "red"],
         ["n1", "blue"],
         ["n1", "(deleted)"],
     ]
-    assert kv_value(both, for_eyes=False) == both.body + b"\n"
+    assert kv_value(both, for_terminal=False) == both.body + b"\n"
     settles = kv_notes(both, "./demo.sh", "my key", "a:1")[-1]
     assert settles == "./demo.sh kv put 'my key' VALUE --at a:1 --context ga1u"
     settles = kv_notes(both, "./demo.sh", "-x", "a:1")[-1]
@@ -267,7 +267,7 @@ def test_status_is_healthy_only_if_no_node_is_down() -> None:
 
 
 def test_status_names_every_node_that_makes_it_unhealthy() -> None:
-    """This includes a node that the verdict omits because no peer has a record of it."""
+    """A node is listed even if the verdict omits it because no peer has a record of it."""
     view = view_at(QUIET)
     n9 = NodeId("n9")
     told = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)

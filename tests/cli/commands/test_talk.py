@@ -13,7 +13,7 @@ from talk.deck.vocabulary import VERBS
 from tui.recording.writer import Recorder
 
 ALL_HELD = r"(?m)^1 \w+ 1 "
-"""Matches the summary of a check in which the only claim held."""
+"""Matches the summary that `talk --check` prints if a deck's only claim passed."""
 POOR = "One\n===\n\nsome words\n"
 
 

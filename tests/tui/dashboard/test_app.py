@@ -52,7 +52,7 @@ async def test_startup_screen_shows_the_node_that_it_waits_for() -> None:
         await never.wait()
         return RecordedFacts(()), None
 
-    app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
+    app = MasterlessApp(begin, DashboardOptions(starting_nodes=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, startup_progress(app.options, app.feed.view))
         assert "n1" in shown(app)
@@ -62,7 +62,7 @@ async def test_startup_failure_exits_with_its_message() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
         raise LabError("n3 did not start: port 7403 is in use.")
 
-    app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
+    app = MasterlessApp(begin, DashboardOptions(starting_nodes=5), environ=COLOUR)
     async with app.run_test() as pilot:
         await see(pilot, lambda: app.failure is not None)
     assert str(app.failure) == "n3 did not start: port 7403 is in use."
@@ -213,7 +213,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
         await pilot.press("question_mark")
         await see_text(pilot, "Main shortcuts")
         sheet = shown(app)
-        while "more line" in shown(app):  # below the last row
+        while "more line" in shown(app):  # Scroll until the last row is visible.
             before = shown(app)
             await pilot.press("down")
             await see(pilot, lambda before=before: shown(app) != before)
@@ -420,4 +420,6 @@ async def test_notices_that_contain_data_have_this_wording() -> None:
             pilot, "kill n1, done. The display shows the past; press L to return to live."
         )
         assert "Enlarge the terminal" in " ".join(app.frame(app.displayed_scene(), 39, 11).lines())
-    assert startup_progress(DashboardOptions(expected=5), ClusterView()) == "Starting n1 of 5…"
+    assert (
+        startup_progress(DashboardOptions(starting_nodes=5), ClusterView()) == "Starting n1 of 5…"
+    )

@@ -40,7 +40,9 @@ async def test_commands_cut_partition_and_heal_links() -> None:
 
 async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
     hands = ready()
-    app = dashboard(DEAD, hands=hands, options=DashboardOptions(screen="home", foreign=True))
+    app = dashboard(
+        DEAD, hands=hands, options=DashboardOptions(screen="home", inspected_cluster=True)
+    )
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         assert "k kill" not in shown(app), "its processes are not ours"
@@ -67,14 +69,16 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
 
 async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prompt() -> None:
     hands = ready()
-    app = dashboard(DEAD, hands=hands, options=DashboardOptions(screen="home", foreign=True))
+    app = dashboard(
+        DEAD, hands=hands, options=DashboardOptions(screen="home", inspected_cluster=True)
+    )
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
         await pilot.press("down")
         for key in ("k", "s", "p", "a"):
             app.state.show_notice("")
             await pilot.press(key)
-            await see_text(pilot, NO_PROCESS)  # whole, in 80 columns
+            await see_text(pilot, NO_PROCESS)  # The whole notice fits in 80 columns.
             assert not app.faults.awaits_confirmation
         await pilot.press("y")
         assert hands.done == []

@@ -33,15 +33,15 @@ ACTS = {
     230: ManualFault("pause", "n1"),
     250: ManualFault("pause", "n1"),
 }
-"""By tenths of a second."""
+"""The faults to inject, by time in tenths of a second."""
 WHOLE = 280
 STARTS_WITHIN = 300
-"""Tenths of a second."""
+"""Time allowed for the simulator to start, in tenths of a second."""
 
 
 @pytest.fixture(scope="module")
 def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A recording of a simulated cluster: a kill, a return, a cut, a pause."""
+    """Record a simulation with a killed and restarted node, a cut link and a paused node."""
     path = tmp_path_factory.mktemp("fuzz") / "incident.rec"
     watched = WatchedWorld(Setup(11, 5))
     world = watched.world
@@ -98,7 +98,7 @@ async def over_a_world(number: int, times: int) -> None:
     source.on_again = app.reset_history
     try:
         async with app.run_test(size=(120, 36)) as pilot:
-            for _ in range(STARTS_WITHIN):  # a process has to come up first
+            for _ in range(STARTS_WITHIN):  # Wait for the simulator's process to start.
                 if app.feed.view.nodes and not app.feed.facts:
                     break
                 await pilot.pause(0.1)

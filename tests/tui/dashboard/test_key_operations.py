@@ -130,12 +130,14 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
 
     def changed() -> None:
         changes.append(None)
-        if len(changes) == 3:  # The key was set, the replicas arrived, and the round ended.
+        if (
+            len(changes) == 3
+        ):  # The key was selected, its replicas were read, and the polling round ended.
             round_ended.set()
 
     inspector = key_inspector.KeyInspector(changed)
     inspector.show_key("cat")
-    inspector.follow(replace(scene_at(QUIET), writable=may_write), looking=True)
+    inspector.follow(replace(scene_at(QUIET), writable=may_write), tab_open=True)
     await round_ended.wait()
     await inspector.stop()
     assert inspector.seen.copies
@@ -176,9 +178,13 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
     ours, theirs = socket.socketpair()
     for end in (ours, theirs):
         end.setblocking(False)
-    relay.admit(theirs, acts=has_token)
+    relay.admit(theirs, can_inject_faults=has_token)
     if has_token:
-        source, opened, allowed = ViewerSource(ours, acts=True), asyncio.Event(), asyncio.Event()
+        source, opened, allowed = (
+            ViewerSource(ours, can_inject_faults=True),
+            asyncio.Event(),
+            asyncio.Event(),
+        )
         source.on_again, source.on_writable = lambda _view: opened.set(), allowed.set
         running = asyncio.create_task(source.run(lambda _fact: None))
         await opened.wait()

@@ -1,4 +1,4 @@
-"""Which changes of the view are painted promptly."""
+"""Tests of which changes to the cluster view cause a prompt repaint."""
 
 from __future__ import annotations
 

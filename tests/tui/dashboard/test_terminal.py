@@ -25,7 +25,7 @@ COLOURS = re.compile(r"(?:^|;)(?:3[0-8]|4[0-8]|9[0-7]|10[0-7])(?:;|$)")
 
 
 class Terminal:
-    """One program in a tmux of its own."""
+    """A program that runs in its own tmux server."""
 
     def __init__(self, socket: Path, width: int, height: int, environ: dict[str, str]) -> None:
         self.socket = socket
@@ -63,11 +63,11 @@ class Terminal:
         return text
 
     def press(self, *keys: str) -> None:
-        """Keys, by tmux's names."""
+        """Send key presses, given as tmux key names."""
         self._tmux("send-keys", *keys)
 
     def resize(self, width: int, height: int) -> None:
-        """Another window size."""
+        """Resize the terminal."""
         self._tmux("resize-window", "-x", str(width), "-y", str(height))
 
     def see(self, what: str, *, line: int | None = None, within: float = 60.0) -> str:
@@ -83,11 +83,11 @@ class Terminal:
             time.sleep(0.02)
 
     def see_agreement(self) -> None:
-        """Wait until the state chip shows that all nodes agree."""
+        """Wait until the status indicator shows that all nodes agree."""
         self.see("HEALTHY", line=VERDICT)
 
     def processes(self) -> list[str]:
-        """The nodes that this demo started and that still run."""
+        """Return the node processes that this demo started and that are still running."""
         panes = self._tmux("list-panes", "-F", "#{pane_pid}", check=False).split()
         if not panes:
             return []
@@ -99,7 +99,7 @@ class Terminal:
         return int(self._tmux("list-panes", "-F", "#{pane_pid}"))
 
     def taken(self) -> bool:
-        """Whether the terminal shows its alternate screen, or listens to the mouse."""
+        """Return whether the alternate screen or mouse reporting is enabled."""
         asked = "#{alternate_on}#{mouse_any_flag}"
         return "1" in self._tmux("list-panes", "-F", asked, check=False)
 
@@ -113,7 +113,7 @@ class Terminal:
 
 
 def runs(pid: int) -> bool:
-    """Whether there is such a process."""
+    """Return whether a process with this ID exists."""
     try:
         os.kill(pid, 0)
     except ProcessLookupError:
@@ -126,7 +126,7 @@ def terminals(tmp_path: Path) -> Iterator[Callable[..., Terminal]]:
     opened: list[Terminal] = []
 
     def make(width: int, height: int, **environ: str) -> Terminal:
-        # A socket's path may be no longer than 104 bytes on some systems; tmp_path can be.
+        # Some systems limit a socket's path to 104 bytes, which tmp_path can exceed.
         socket = Path(f"/tmp/mlt-{os.getpid()}-{len(opened)}")
         opened.append(Terminal(socket, width, height, environ))
         return opened[-1]

@@ -3,7 +3,7 @@
 Colour blindness is simulated as in Machado, Oliveira, Fernandes 2009, "A Physiologically-based
 Model for Simulation of Color Vision Deficiency", table of severity 1.0, applied to linear light.
 The difference is Sharma, Wu, Dalal 2005, "The CIEDE2000 Color-Difference Formula", equations 2 to
-22; about 2 is the least an eye notices, and colours 10 apart are not taken for each other.
+22; a difference of about 2 is just noticeable, and colours that differ by 10 are distinct.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def luminance(colour: str) -> float:
 
 
 def contrast(one: str, other: str) -> float:
-    """1 to 21; 4.5 is WCAG's AA for text, 7 its AAA."""
+    """Return the contrast ratio, from 1 to 21. For text, WCAG requires 4.5 (AA) or 7 (AAA)."""
     dark, bright = sorted((luminance(one), luminance(other)))
     return (bright + 0.05) / (dark + 0.05)
 
@@ -74,7 +74,7 @@ def lab(colour: str, eyes: Eyes) -> Triple:
 
 
 def difference(one: Triple, other: Triple) -> float:
-    """CIEDE2000 of two L*a*b* colours."""
+    """Return the CIEDE2000 difference of two L*a*b* colours."""
     (l1, a1, b1), (l2, a2, b2) = one, other
     mean = (hypot(a1, b1) + hypot(a2, b2)) / 2
     stretch = 1.5 - 0.5 * sqrt(mean**7 / (mean**7 + 25**7))

@@ -19,7 +19,7 @@ TAG = Tag("+", ("t",), "warn")
 
 
 def nodes(count: int, first: int = 1) -> tuple[NodeBox, ...]:
-    """Return nodes at their largest: tagged, and every third one in a hollow frame."""
+    """Return node boxes of the maximum size. Each has a tag, and every third node is down."""
     return tuple(
         NodeBox(f"m{n}", f"m{n}", "up" if n % 3 else "down", "" if n % 3 else "✕", "", (TAG,))
         for n in range(first, first + count)

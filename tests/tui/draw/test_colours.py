@@ -22,14 +22,14 @@ FIXED: Final[tuple[ColourDepth, ...]] = ("truecolor", "256")
 TEXT_MIN: Final[dict[Palette, float]] = {"dark": 4.5, "light": 4.5, "contrast": 7.0}
 """WCAG 2.2: 1.4.3 (AA), and 1.4.6 (AAA) for high contrast."""
 BAND_MIN: Final[dict[Palette, float]] = {"dark": 2.4, "light": 2.4, "contrast": 4.5}
-"""Minimum contrast of an owner's second band, which is used for sparklines and arcs, not text."""
+"""Minimum contrast of a node's faded colour, which is used for sparklines and arcs, not text."""
 APART_MIN: Final[dict[ColourDepth, float]] = {"truecolor": 10.0, "256": 9.5}
 DECORATION: Final = ("rule", "thread", "track", "border", "band")
 TUI: Final = Path(__file__).parents[3] / "tui"
 
 
 def shown(theme: Theme, ink: Ink) -> tuple[str, str]:
-    """The two colours of an ink, as #rrggbb."""
+    """Return the foreground and background colours of a cell style, as #rrggbb."""
     return tuple(_hex(colour.get_truecolor()) for colour in theme.colours(ink))
 
 
@@ -38,7 +38,7 @@ def _hex(triplet: ColorTriplet) -> str:
 
 
 def written(frame: Frame) -> set[Ink]:
-    """Return the inks that are used for text and numbers."""
+    """Return the cell styles that are used for text and numbers."""
     return {
         ink_at(ink)
         for chars, inks in zip(frame.chars, frame.inks, strict=True)
@@ -89,7 +89,7 @@ def test_every_text_role_has_enough_contrast_on_every_muted_background(
     theme = Theme(depth, palette)
     colours = COLOURS[palette]
     roles = [r for r in colours.roles if not r.endswith(".bg") and r not in DECORATION]
-    roles = [role for role in roles if role not in ("badge", "frozen")]  # these have their own
+    roles = [role for role in roles if role not in ("badge", "frozen")]  # Own background.
     for role in [*roles, *(f"owner{number}" for number in range(8))]:
         for behind in ("", "selected.bg"):
             ratio = contrast(*shown(theme, Ink(role, behind)))
@@ -112,7 +112,7 @@ def test_second_band_of_every_owner_has_enough_contrast(palette: Palette) -> Non
 def test_eight_owner_colours_are_distinguishable(
     palette: Palette, depth: ColourDepth, eyes: Eyes
 ) -> None:
-    # Any two of them may be neighbouring series of a chart.
+    # Any two of these colours can belong to adjacent series of a chart.
     theme = Theme(depth, palette)
     hues = [shown(theme, Ink(f"owner{number}"))[0] for number in range(8)]
     for one, other in combinations(hues, 2):

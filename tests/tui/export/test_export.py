@@ -90,7 +90,7 @@ def test_cast_ends_with_the_same_text_as_the_svg(
     assert (head["version"], head["width"], head["height"]) == (2, 110, 34)
     plain = re.sub(r"\x1b\[[?\d;]*[a-zA-Z]", "", only[2])
     drawn = "".join(ElementTree.parse(svg).getroot().itertext())
-    shapes = dict.fromkeys(map(ord, QUARTERS))  # no text there, but paths
+    shapes = dict.fromkeys(map(ord, QUARTERS))  # The SVG draws block characters as paths.
     assert plain.translate(shapes) == "".join(drawn.split())
     assert "matrix" in capsys.readouterr().out
 
@@ -235,7 +235,7 @@ def test_animation_starts_before_the_first_mark(
 def test_html_export_is_animated_unless_a_time_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The first mark alone shows a failure of 0 ms."""
+    """A frame at the time of the first mark would show a failure that has lasted 0 ms."""
     words = ["replay", str(RECORDING), "--export", str(tmp_path / "a.html")]
     assert masterless.main(words) == 0
     assert re.search(r", [\d.]+ s, ", capsys.readouterr().out)
@@ -246,7 +246,7 @@ def test_html_export_is_animated_unless_a_time_is_given(
 def test_bundled_recording_is_exported_from_its_first_frame(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Its first marks precede the start of all nodes."""
+    """The first marks of this recording are earlier than the start of its nodes."""
     recording = str(ROOT / "talk" / "slides" / "road.rec")
     export_to = ["replay", recording, "--export", str(tmp_path / "a.svg")]
     assert masterless.main(export_to) == 0

@@ -8,7 +8,7 @@ import pytest
 
 from tests.tui.recording.recorded_story import is_left_alone_by_repair
 from tests.tui.story import story
-from tui.app import STILL_RECORDING, welcome
+from tui.app import STILL_RECORDING, replay_greeting
 from tui.recording.reader import NotARecordingError, Recording
 from tui.recording.repair import repair
 from tui.recording.writer import Recorder
@@ -33,8 +33,8 @@ def test_active_recording_is_readable_and_cannot_be_repaired(path: Path) -> None
         before = path.read_bytes()
         with Recording(path) as timeline:
             assert timeline.count > 0, "what is there is shown"
-            assert welcome(timeline) == STILL_RECORDING
-            assert "--repair" not in welcome(timeline)
+            assert replay_greeting(timeline) == STILL_RECORDING
+            assert "--repair" not in replay_greeting(timeline)
         with pytest.raises(NotARecordingError, match=path.name) as caught:
             repair(path)
         assert caught.value.kind == "being-written"
@@ -55,18 +55,20 @@ def test_partial_record_in_an_active_recording_is_not_damage(path: Path) -> None
         path.write_bytes(whole[:-7])
         with Recording(path) as timeline:
             assert timeline.count > 0
-            assert welcome(timeline) == STILL_RECORDING
+            assert replay_greeting(timeline) == STILL_RECORDING
         path.write_bytes(whole)
     path.write_bytes(path.read_bytes()[:-90])
     with Recording(path) as timeline:
-        assert welcome(timeline) == timeline.trouble != "", "nobody writes the rest of this one"
+        assert replay_greeting(timeline) == timeline.trouble != "", (
+            "nobody writes the rest of this one"
+        )
 
 
 def test_truncated_recording_suggests_repair(path: Path) -> None:
     recorder = begun(path)
     recorder.close()
     with Recording(path) as timeline:
-        assert "--repair" in welcome(timeline)
+        assert "--repair" in replay_greeting(timeline)
     assert not is_left_alone_by_repair(path)
 
 
@@ -87,15 +89,15 @@ def test_recording_allows_concurrent_readers(path: Path) -> None:
 
 def test_recorder_detects_a_moved_replaced_or_removed_file(path: Path) -> None:
     recorder = begun(path)
-    assert recorder.file_fate == ""
+    assert recorder.file_status == ""
     path.rename(path.with_name("y.rec"))
-    assert recorder.file_fate == "moved"
+    assert recorder.file_status == "moved"
     path.write_bytes(b"another file")
-    assert recorder.file_fate == "moved"
+    assert recorder.file_status == "moved"
     path.with_name("y.rec").unlink()
-    assert recorder.file_fate == "replaced"
+    assert recorder.file_status == "replaced"
     path.unlink()
-    assert recorder.file_fate == "removed"
+    assert recorder.file_status == "removed"
     recorder.close()
     path.write_bytes(b"another file")
-    assert recorder.file_fate == "removed", "what comes after the end is somebody else's business"
+    assert recorder.file_status == "removed", "what comes after the end is somebody else's business"

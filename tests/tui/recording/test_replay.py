@@ -65,7 +65,7 @@ def replay(timeline: Recording) -> MasterlessApp:
 
 
 def live(until: int = DEAD) -> MasterlessApp:
-    """Return a dashboard that receives a story in small batches."""
+    """Return a dashboard that receives scripted facts in small batches."""
 
     class Slowly:
         async def run(self, take: FactSink) -> None:
@@ -150,9 +150,9 @@ async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
         await see(pilot, lambda: shown(app).splitlines()[-1].startswith(" ▸ "))
         await see(pilot, lambda: any("▸" in x[:3] for x in shown(app).splitlines()[3:-2]))
         assert f"{fact.node}  " in shown(app).splitlines()[-1]
-        seq = app.feed.playback.player.spot
+        seq = app.feed.playback.player.position
         await pilot.press("full_stop", "comma")
-        assert app.feed.playback.player.spot == seq
+        assert app.feed.playback.player.position == seq
 
 
 async def test_slow_motion_starts_from_live_and_returns_to_live() -> None:
@@ -238,7 +238,7 @@ async def test_input_during_startup_is_shown_and_can_be_cancelled() -> None:
         await asyncio.Event().wait()
         return RecordedFacts(()), None
 
-    app = MasterlessApp(begin, DashboardOptions(expected=5), environ=COLOUR)
+    app = MasterlessApp(begin, DashboardOptions(starting_nodes=5), environ=COLOUR)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_text(pilot, "n1")
         await pilot.press("colon", *"help")

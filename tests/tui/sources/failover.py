@@ -16,7 +16,7 @@ M1, M2, S1 = NodeId("m1"), NodeId("m2"), NodeId("s1")
 NAMES = (M1, M2, S1)
 ALIVE, SUSPECT, DEAD = MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD
 WHOLE = RingTable("whole", NAMES, 4, 2, ((0, 2), (0, 2), (1,), (1,)), 16_384, led=True)
-"""m1 leads two partitions that s1 copies, m2 leads two that nobody copies."""
+"""m1 is the master of two partitions with the replica s1, and m2 of two without a replica."""
 AFTER = RingTable("after", (M2, S1), 4, 1, ((1,), (1,), (0,), (0,)), 16_384, led=True)
 
 
@@ -67,7 +67,7 @@ class Story:
 
     @property
     def record(self) -> Incident:
-        """The only incident."""
+        """Return the only incident in the view."""
         (incident,) = self.view.incidents
         return incident
 
@@ -95,7 +95,7 @@ def fallen() -> Story:
 
 
 def replaced() -> Scene:
-    """A second after s1 has taken over; m2 took half of that to hear of it."""
+    """Advance to one second after the promotion of s1, which m2 learns of after half a second."""
     story = fallen()
     for _ in range(10):
         story.look(DEAD)
@@ -107,7 +107,7 @@ def replaced() -> Scene:
 
 
 def lines(story: Story) -> list[str]:
-    """The event lines, each with its node."""
+    """Return the lines of the event log, each with its node."""
     return [f"{line.node} {line.text}" for line in story.view.events]
 
 

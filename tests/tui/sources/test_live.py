@@ -44,7 +44,7 @@ class Window:
         self.epoch = 7
         self.seq = 0
         self.asked: list[str] = []
-        """The query of each connection."""
+        """The query string of each connection."""
         self.known: list[tuple[NodeId, Address]] = []
         self.junk = b""
         self.silent = False
@@ -144,7 +144,7 @@ async def following(*addresses: Address) -> AsyncGenerator[LiveSource]:
 
 
 async def until(source: LiveSource, seen: Callable[[list[Fact]], bool]) -> list[Fact]:
-    """Drain until what came satisfies the condition."""
+    """Collect facts from the source until they satisfy the condition."""
     facts: list[Fact] = []
     async with asyncio.timeout(60):
         while not seen(facts):
@@ -320,7 +320,7 @@ async def test_cluster_snapshot_lists_all_nodes_and_unreachable_addresses() -> N
     async with windows(N1, N2) as (one, two):
         gone = Address("127.0.0.1:1")
         one.known = [(N2, two.address), (N3, gone)]
-        look = await take_cluster_snapshot((one.address,), pulses=False)
+        look = await take_cluster_snapshot((one.address,), needs_metrics=False)
         assert set(look.view.nodes) == {N1, N2, N3}
         assert look.unreachable == (gone,)
         assert not look.view.nodes[N3].connected
@@ -328,7 +328,7 @@ async def test_cluster_snapshot_lists_all_nodes_and_unreachable_addresses() -> N
 
 async def test_cluster_snapshot_can_wait_for_the_first_pulse() -> None:
     async with windows(N1) as (window,):
-        looking = asyncio.create_task(take_cluster_snapshot((window.address,), within_s=10))
+        looking = asyncio.create_task(take_cluster_snapshot((window.address,), timeout_s=10))
         await soon(lambda: bool(window.asked))
         await window.say(NodeStarted("demo", 1, 0), PULSE)
         look = await looking

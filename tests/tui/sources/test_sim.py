@@ -22,7 +22,7 @@ from tui.sources.simulated import SimSource
 
 @asynccontextmanager
 async def watching(setup: Setup, speed: float) -> AsyncGenerator[tuple[Pilot[int], SimSource]]:
-    """A dashboard over a world."""
+    """Return a dashboard that shows a simulation."""
     source = SimSource(setup, speed)
 
     async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:

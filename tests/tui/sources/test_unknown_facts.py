@@ -27,7 +27,7 @@ def fact(payload: Payload) -> Fact:
 
 
 def newer(payload: object) -> bytes:
-    """A message with a fact we can read on either side of one that we may not."""
+    """Return a message with a possibly unknown fact between two known facts."""
     known = fact(NodeStopped("told to"))
     row: list[object] = msgspec.msgpack.decode(msgspec.msgpack.encode(known), type=list[object])
     row[2], row[5] = known.seq + 1, payload

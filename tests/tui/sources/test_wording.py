@@ -153,7 +153,7 @@ def test_different_slot_table():
 
 
 def test_dashboard_while_no_node_responds():
-    options = DashboardOptions(stage="waiting", trouble=lambda: "no response")
+    options = DashboardOptions(waiting_message="waiting", connection_error=lambda: "no response")
     assert startup_progress(options, ClusterView()) == "no response; retrying…"
 
 

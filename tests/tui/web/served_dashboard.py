@@ -22,7 +22,7 @@ SIZE: Final = (120, 36)
 
 
 class Pages(NamedTuple):
-    """Where a dashboard can be seen."""
+    """The URLs of a served dashboard."""
 
     looks: str
     """The read-only URL, with a trailing slash."""
@@ -42,7 +42,7 @@ class Pages(NamedTuple):
 
 @asynccontextmanager
 async def served(*words: str) -> AsyncGenerator[Pages]:
-    """The command with these words and `--serve 0`, until the block ends."""
+    """Run a command with `--serve 0` until the `with` block ends."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "masterless.py", *words, "--serve", "0"),
         stdin=DEVNULL,
@@ -80,7 +80,7 @@ class Viewer:
         self._at = (1, 1)
 
     async def press(self, keys: str) -> None:
-        """Type."""
+        """Send key presses to the dashboard."""
         await self.socket.send_json(["stdin", keys])
 
     async def until(self, text: str, within: float = 30.0) -> None:

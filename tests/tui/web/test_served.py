@@ -165,14 +165,14 @@ async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
             with suppress(ClientConnectionError):
                 await looking.socket.send_bytes(b"D\x00\x00\x00\x01k")
             while await looking.read():
-                pass  # bytes are no words of a page's: this view is over
+                pass  # The server closes the connection after a binary message.
         for crafted in REFUSED:
             async with viewer(session, pages) as crafty:
                 await crafty.socket.send_str(crafted)
                 while await crafty.read():
                     pass
         async with viewer(session, pages, pages.token) as acting:
-            # Nothing has happened to any node: all three agree, and n1 is there to be killed.
+            # No fault was injected: all three nodes agree, and n1 is still running.
             await acting.until_alive(3)
             await acting.press("\x1b[B")
             await acting.press("k")

@@ -47,8 +47,8 @@ majority or masterless architecture loses an acknowledged write or violates anot
 _SEED_HELP: Final = f"Random seed of the simulation (default: {SEED})"
 
 
-def add(words: Commands) -> None:
-    command = words.add(
+def add(commands: Commands) -> None:
+    command = commands.add(
         "compare", compare, "Compare five cluster architectures under the same faults and workload"
     )
     command.epilog = COMPARE_EPILOG
@@ -187,13 +187,17 @@ class _ComparisonOutput:
         self._json = json
         self.found: list[Comparison] = []
 
-    def add(self, found: Comparison) -> None:
+    def add(self, comparison: Comparison) -> None:
         from tui.cli.text.compare import comparison_text
 
         self.bar.clear()
         if not self._json:
-            show("\n".join([*([""] if self.found else []), *comparison_text(found, self._width())]))
-        self.found.append(found)
+            show(
+                "\n".join(
+                    [*([""] if self.found else []), *comparison_text(comparison, self._width())]
+                )
+            )
+        self.found.append(comparison)
 
     def _width(self) -> int:
         columns = shutil.get_terminal_size((DEFAULT_WIDTH, 36)).columns
@@ -231,8 +235,8 @@ The exit status is 1 if the measurements do not confirm an expected result.
 """
 
 
-def add_pair(words: Commands) -> None:
-    command = words.add(
+def add_pair(commands: Commands) -> None:
+    command = commands.add(
         "pair", pair, "Run an experiment that compares a design mistake with its fix"
     )
     command.epilog = PAIR_EPILOG
@@ -279,7 +283,7 @@ def pair(args: argparse.Namespace) -> int:
             message = f"experiment {name} failed to run with seed {args.seed}: {error}"
             raise CommandError(message, EXIT_FAILURE) from error
         if not args.json:
-            output.say(*([""] if records else []), *pair_text(record))
+            output.print_lines(*([""] if records else []), *pair_text(record))
         records.append(record)
     if args.export is not None:
         from tui.cli.commands.picture_export import export_pairs

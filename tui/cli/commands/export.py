@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import seconds, writable_file
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
-from tui.cli.options import appearance_of
+from tui.cli.options import appearance_from_args
 from tui.cli.output import say, warn
 from tui.cli.parser import Parser
 from tui.names import SCREEN_TITLES, screen_named
@@ -27,8 +27,8 @@ the recovery.
 """
 
 
-def add_export(word: Parser) -> None:
-    add = word.add_argument_group("export options").add_argument
+def add_export(parser: Parser) -> None:
+    add = parser.add_argument_group("export options").add_argument
     add(
         "--export",
         type=writable_file,
@@ -129,7 +129,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     duration_s = args.lasting
     if duration_s is None and args.at is None and file.suffix.lower() == ".html":
         duration_s = HTML_DURATION_S
-    at = _export_time(recording, args.at, zone_us, moving=duration_s is not None)
+    at = _export_time(recording, args.at, zone_us, animated=duration_s is not None)
     view = recording.view_at(at)
     if not is_drawable(view):
         first = 1 + (_first_frame_time(recording) - recording.begin_us) // 100_000
@@ -141,7 +141,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
         )
     screen = args.screen or "home"
     width, height = args.size or (110, 34)
-    appearance = appearance_of(args, here=False)
+    appearance = appearance_from_args(args, query_terminal=False)
     options = ExportOptions(
         screen=screen,
         width=width,
@@ -181,7 +181,7 @@ it.
 """
 
 
-def _export_time(recording: Recording, text: str | None, zone_us: int, *, moving: bool) -> int:
+def _export_time(recording: Recording, text: str | None, zone_us: int, *, animated: bool) -> int:
     """Convert the `--at` option to a timestamp in the recording. Without the option, use the first
     marked event. If no event is marked, use the first frame.
     """
@@ -192,7 +192,7 @@ def _export_time(recording: Recording, text: str | None, zone_us: int, *, moving
         first = _first_frame_time(recording)
         marked = (mark.t for mark in recording.marks if first <= mark.t <= recording.end_us)
         mark = next((t for t in marked if is_drawable(recording.view_at(t))), first)
-        return max(first, mark - LEAD_US) if moving else mark
+        return max(first, mark - LEAD_US) if animated else mark
     try:
         at = (
             moment_before(second_of_day(text), recording.end_us, zone_us)

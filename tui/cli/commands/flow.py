@@ -21,8 +21,8 @@ pipeline is stalled because one of its nodes is not responding.
 """
 
 
-def add(words: Commands) -> None:
-    command = words.add("flow", flow, "Show, start or stop stream-processing pipelines")
+def add(commands: Commands) -> None:
+    command = commands.add("flow", flow, "Show, start or stop stream-processing pipelines")
     command.epilog = FLOW_EPILOG
     add_address(command, json=True)
     command.add_argument(
@@ -104,7 +104,8 @@ def flow(args: argparse.Namespace) -> int:
             warn(str(pipelines))
         else:
             show(
-                to_json(pipelines) if args.json else history.text(pipelines, now()), more=args.watch
+                to_json(pipelines) if args.json else history.text(pipelines, now()),
+                streaming=args.watch,
             )
             if not args.watch:
                 return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK

@@ -60,8 +60,8 @@ FUNCTION_words() {
 """  # verbatim
 
 
-def add(words: Commands) -> None:
-    command = words.add(
+def add(commands: Commands) -> None:
+    command = commands.add(
         "help", show_help, "Show a manual page, a command's options, or a term's definition"
     )
     command.add_argument(
@@ -71,9 +71,9 @@ def add(words: Commands) -> None:
         "rest", nargs="*", help=argparse.SUPPRESS
     )  # A term can have several words.
     command.epilog = HELP_ENDS
-    command.set_defaults(commands=words)
+    command.set_defaults(commands=commands)
 
-    command = words.add(
+    command = commands.add(
         "completion", completion, "Print a shell script that enables tab completion"
     )
     command.add_argument(
@@ -82,9 +82,9 @@ def add(words: Commands) -> None:
         metavar="SHELL",
         help="Shell to print the script for: bash, zsh or fish",
     )
-    command.epilog = COMPLETION_ENDS.format(called_from_anywhere())
+    command.epilog = COMPLETION_ENDS.format(absolute_command())
     command.formatter_class = argparse.RawDescriptionHelpFormatter
-    command.set_defaults(commands=words)
+    command.set_defaults(commands=commands)
 
 
 # --- pages -----------------------------------------------------------------------------------------
@@ -194,12 +194,12 @@ def show_page(text: str, prog: str, name: str = "") -> None:
     console = Console(no_color=None if can_draw() else True)
     console.width = min(console.width, WIDTH_MAX)
     os.environ.setdefault("LESS", "-RFX")  # Show colors, and exit if the page fits on the screen.
-    page = Page(as_called(text, prog, name), hyperlinks=False)
+    page = Page(adapt_for_terminal(text, prog, name), hyperlinks=False)
     with console.pager(styles=True) if can_draw() else nullcontext():
         console.print(page, crop=False)
 
 
-def as_called(text: str, prog: str, name: str = "") -> str:
+def adapt_for_terminal(text: str, prog: str, name: str = "") -> str:
     """Adapt the text of a manual page for display in a terminal. Links become `help` commands, and
     `./demo.sh` becomes `prog`. `name` is the name of the page.
     """
@@ -218,7 +218,7 @@ def as_called(text: str, prog: str, name: str = "") -> str:
 # --- completion ------------------------------------------------------------------------------------
 
 
-def called_from_anywhere() -> str:
+def absolute_command() -> str:
     """Return the command line that runs this program from any directory."""
     script = str(ROOT / "demo.sh")
     if "MASTERLESS_PROG" not in os.environ:
@@ -235,7 +235,7 @@ def completion(args: argparse.Namespace) -> int:
     from tui.terms import TERM_NAMES
 
     commands: Commands = args.commands
-    called = called_from_anywhere()
+    called = absolute_command()
     commands.top.prog = os.path.basename(called.strip("'"))
     addresses = shtab.cmd(f"{called} completion addresses 2>/dev/null")
     for parser in commands.parsers.values():

@@ -27,11 +27,11 @@ from tui.cli.options import (
     add_engine_files,
     add_log,
     add_serve,
-    appearance_of,
-    log_of,
-    page_of,
+    appearance_from_args,
+    create_browser_page,
+    open_log,
     print_and_log,
-    served,
+    serve_errors_as_command_errors,
 )
 from tui.cli.output import say, show, warn
 from tui.cli.parser import Commands, run_async, wait_a_second
@@ -53,9 +53,9 @@ membership, or a member is suspect, dead or removed without having left graceful
 INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
 
 
-def add(words: Commands) -> None:
-    command = words.add("inspect", inspect, "Open the dashboard for a running cluster")
-    add_address(command, engines=True)
+def add(commands: Commands) -> None:
+    command = commands.add("inspect", inspect, "Open the dashboard for a running cluster")
+    add_address(command, allow_external=True)
     add_engine_files(command)
     command.add_argument(
         "--allow-faults",
@@ -69,8 +69,10 @@ def add(words: Commands) -> None:
     add_serve(command)
     add_log(command)
 
-    command = words.add("status", status, "Show the health of a cluster and the state of each node")
-    add_address(command, json=True, engines=True)
+    command = commands.add(
+        "status", status, "Show the health of a cluster and the state of each node"
+    )
+    add_address(command, json=True, allow_external=True)
     add_engine_files(command)
     polling = command.add_mutually_exclusive_group()
     polling.add_argument(
@@ -86,16 +88,16 @@ def add(words: Commands) -> None:
     )
     command.epilog = STATUS_ENDS
 
-    command = words.add("members", members, "Show each node's view of the cluster membership")
-    add_address(command, json=True, engines=True)
+    command = commands.add("members", members, "Show each node's view of the cluster membership")
+    add_address(command, json=True, allow_external=True)
     add_engine_files(command)
     command.add_argument(
         "--groups",
         action="store_true",
         help="Show only the groups of an external system, such as Horde registries",
     )
-    command = words.add("ring", ring, "Show which nodes own each partition of the hash ring")
-    add_address(command, json=True, engines=True)
+    command = commands.add("ring", ring, "Show which nodes own each partition of the hash ring")
+    add_address(command, json=True, allow_external=True)
     add_engine_files(command)
     command.add_argument(
         "--name",
@@ -107,7 +109,7 @@ def add(words: Commands) -> None:
         metavar="KEY",
         help="Key whose owners to show on the rings of an external system. A Cassandra key is text unless it starts with a type hint, as in (int)42",
     )
-    command = words.add(
+    command = commands.add(
         "incidents", incidents, "List node failures and the stages of their recovery"
     )
     add_address(command, json=True)
@@ -123,23 +125,23 @@ def inspect(args: argparse.Namespace) -> int:
             "read-only"
         )
         raise CommandError(reason, EXIT_USAGE)
-    page = page_of(args, without_secrets(args.address))
+    page = create_browser_page(args, without_secrets(args.address))
     also = check_reachable(args.address)  # Fail before opening the dashboard.
-    log = log_of(args)
+    log = open_log(args)
     if page is None and (args.plain or not can_draw()):
         from tui.cli.commands.plain import follow
 
         return run_async(follow(args.address, print_and_log(log)))
-    appearance = appearance_of(args)
+    appearance = appearance_from_args(args)
     from tui.app import run_inspect as run_dashboard
 
-    with served():
+    with serve_errors_as_command_errors():
         return run_dashboard(
             args.address,
             page=page,
             appearance=appearance,
             faults=args.faults,
-            also=also,
+            fallback_addresses=also,
             on_view=log.observe if log else None,
         )
 
@@ -171,7 +173,7 @@ def _status(args: argparse.Namespace) -> int:
         if watch.has_changed(report):
             show(
                 to_json(report) if args.json else watch.block(report, now, output_width(), summary),
-                more=True,
+                streaming=True,
             )
 
     def on_view(view: ClusterView, now: int) -> None:
@@ -288,8 +290,8 @@ and you can fix it with --repair.
 """
 
 
-def add_recordings(words: Commands) -> None:
-    command = words.add("record", record, "Record the events of a running cluster to a file")
+def add_recordings(commands: Commands) -> None:
+    command = commands.add("record", record, "Record the events of a running cluster to a file")
     command.add_argument("address", type=address, nargs="?", metavar="ADDRESS", help=WHERE)
     command.add_argument(
         "file",
@@ -307,7 +309,7 @@ def add_recordings(words: Commands) -> None:
     )
     command.epilog = RECORD_ENDS
 
-    command = words.add("replay", replay, "Play back a recording in the dashboard, or export it")
+    command = commands.add("replay", replay, "Play back a recording in the dashboard, or export it")
     command.add_argument(
         "file",
         type=Path,
@@ -332,12 +334,12 @@ def record(args: argparse.Namespace) -> int:
     if args.file.exists():
         raise CommandError(f"{args.file} already exists. Choose another file name.", EXIT_USAGE)
     check_reachable(args.address)
-    from tui.cli.commands.record import cannot_create, record_cluster
+    from tui.cli.commands.record import creation_error, record_cluster
 
     try:
         return run_async(record_cluster(args.address, args.file, args.lasting, args.prog))
     except OSError as error:
-        raise cannot_create(args.file, error) from None
+        raise creation_error(args.file, error) from None
 
 
 def _repair(path: Path) -> int:
@@ -372,14 +374,14 @@ def replay(args: argparse.Namespace) -> int:
 
         # The name might not be valid UTF-8.
         name = args.file.name.encode("utf-8", "replace").decode()
-        page = page_of(args, name, recording=quote(os.fsencode(args.file.resolve())))
+        page = create_browser_page(args, name, recording=quote(os.fsencode(args.file.resolve())))
         if page is None and not can_draw():
             raise CommandError(
                 "the dashboard requires a terminal. Use --serve PORT to view it in a browser.",
                 EXIT_USAGE,
             )
-        with served():
-            return run_replay(recording, page, appearance_of(args))
+        with serve_errors_as_command_errors():
+            return run_replay(recording, page, appearance_from_args(args))
     finally:
         recording.close()
 

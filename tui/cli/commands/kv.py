@@ -36,8 +36,8 @@ _SUBCOMMAND_HELP: Final = {
 }
 
 
-def add(words: Commands) -> None:
-    command = words.add("kv", None, "Read, write and delete keys in the key-value store")
+def add(commands: Commands) -> None:
+    command = commands.add("kv", None, "Read, write and delete keys in the key-value store")
     verbs = command.add_subparsers(
         metavar="get|put|delete|update", required=True, parser_class=Parser
     )
@@ -55,7 +55,7 @@ def add(words: Commands) -> None:
                 help="Content type of the value (default: text/plain)",
             )
         # The CRDT types are slow to import.
-        if verb == "update" and words.called[:2] == ["kv", "update"]:
+        if verb == "update" and commands.called[:2] == ["kv", "update"]:
             _add_change(sub)
         sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
         if verb in ("put", "delete"):
@@ -73,16 +73,16 @@ def add(words: Commands) -> None:
         sub.set_defaults(run=kv, verb=verb)
 
 
-def _add_change(sub: argparse.ArgumentParser) -> None:
+def _add_change(parser: argparse.ArgumentParser) -> None:
     from cluster.store.crdt import FIELD_TYPES, TYPES
 
-    sub.epilog = UPDATE_EPILOG
-    sub.add_argument("--type", choices=tuple(TYPES), required=True, help="CRDT type of the key")
-    sub.add_argument("--field", metavar="NAME", help="Name of the field to update (maps only)")
-    sub.add_argument(
+    parser.epilog = UPDATE_EPILOG
+    parser.add_argument("--type", choices=tuple(TYPES), required=True, help="CRDT type of the key")
+    parser.add_argument("--field", metavar="NAME", help="Name of the field to update (maps only)")
+    parser.add_argument(
         "--field-type", choices=FIELD_TYPES, help="CRDT type of the map field (default: counter)"
     )
-    operation = sub.add_mutually_exclusive_group(required=True)
+    operation = parser.add_mutually_exclusive_group(required=True)
     operation.add_argument(
         "--add",
         nargs="+",
@@ -136,8 +136,10 @@ def update_body(args: argparse.Namespace) -> bytes:
     return json.dumps({**body, **_change_of(TYPES[kind].takes, target, args)}).encode()
 
 
-def _change_of(takes: ChangeArgument, target: str, args: argparse.Namespace) -> dict[str, object]:
-    match takes:
+def _change_of(
+    argument_kind: ChangeArgument, target: str, args: argparse.Namespace
+) -> dict[str, object]:
+    match argument_kind:
         case "number":
             amounts = [parse_value(text) for text in args.add or ()]
             if len(amounts) == 1 and isinstance(amounts[0], int):
@@ -220,7 +222,7 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
         show(kv_json(response))
     else:
         with ignore_broken_pipe():
-            sys.stdout.buffer.write(kv_value(response, for_eyes=sys.stdout.isatty()))
+            sys.stdout.buffer.write(kv_value(response, for_terminal=sys.stdout.isatty()))
             sys.stdout.flush()
         warn("\n".join(kv_notes(response, args.prog, args.key, args.at)))
     if status == 404:

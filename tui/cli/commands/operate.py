@@ -35,10 +35,10 @@ LINK_FAULT_HELP = {
 """Help for the subcommands that act on the links of one node."""
 
 
-def add_fault(words: Commands) -> None:
+def add_fault(commands: Commands) -> None:
     from cluster.faults import supported_faults
 
-    command = words.add(
+    command = commands.add(
         "fault", None, "Inject network faults into nodes that run with --allow-faults"
     )
     faults = supported_faults("shell")
@@ -163,8 +163,8 @@ def _inject(
 # --- partitions and members -------------------------------------------------------------------------
 
 
-def add_partitions(words: Commands) -> None:
-    command = words.add(
+def add_partitions(commands: Commands) -> None:
+    command = commands.add(
         "transfers", transfers, "List, cancel or resume partition transfers between nodes"
     )
     add_address(command, json=True)
@@ -182,7 +182,7 @@ def add_partitions(words: Commands) -> None:
         help="Number of the partition whose transfer to cancel or resume",
     )
 
-    command = words.add(
+    command = commands.add(
         "plan", plan, "Preview the data movement that adding or draining nodes would cause"
     )
     add_address(command, json=True)
@@ -192,7 +192,7 @@ def add_partitions(words: Commands) -> None:
     ):
         command.add_argument(name, action="append", default=[], metavar="NODE", help=text)
 
-    command = words.add(
+    command = commands.add(
         "drain", drain, "Move a node's partitions to other nodes without stopping it"
     )
     command.add_argument(
@@ -207,7 +207,7 @@ def add_partitions(words: Commands) -> None:
         help="Cancel the drain, so that the node owns partitions again",
     )
 
-    command = words.add("forget", forget, "Permanently remove failed nodes from the cluster")
+    command = commands.add("forget", forget, "Permanently remove failed nodes from the cluster")
     command.add_argument(
         "nodes",
         nargs="+",
@@ -302,7 +302,7 @@ def forget(args: argparse.Namespace) -> int:
     command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
     try:
         if not args.json:
-            show(forget_preview_text(result), more=not args.yes)
+            show(forget_preview_text(result), streaming=not args.yes)
         agreed = args.yes or _confirm(command_line)
     except BrokenPipeError:
         discard(sys.stdout)

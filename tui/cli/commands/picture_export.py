@@ -35,18 +35,18 @@ class NamedPicture(NamedTuple):
     """A chart with the name and description that its tab shows."""
 
     name: str
-    about: str
+    description: str
     draw: Callable[[int], Frame]
     """Function that renders the chart at a given width. The content determines the height."""
 
 
-def export_comparisons(found: list[Comparison], args: argparse.Namespace) -> None:
+def export_comparisons(comparisons: list[Comparison], args: argparse.Namespace) -> None:
     """Write the architecture comparisons to the `--export` file. Raises `CommandError` if the file
     cannot be written.
     """
     pictures = [
         NamedPicture(comparison.schedule, comparison.about, partial(picture, comparison, SCENE))
-        for comparison in found
+        for comparison in comparisons
     ]
     _export("Architectures compared", pictures, Path(args.export), args.theme or "dark")
 
@@ -95,7 +95,7 @@ def _stack_vertically(pictures: list[NamedPicture]) -> Frame:
 def _render_html(title: str, pictures: list[NamedPicture], palette: Palette) -> str:
     page = PlayerPage(palette, SCENE.glyphs)
     for chart in pictures:
-        page.begin(PageTab(chart.name, chart.about))
+        page.begin(PageTab(chart.name, chart.description))
         for size_name, width in (("wide", WIDTH), ("phone", PHONE[0])):
             frame = chart.draw(width)
             page.add(chart.name, size_name, frame, ("compare", SCENE), frame.height)

@@ -23,23 +23,25 @@ from tui.view.model import ClusterView
 
 INTERRUPTED: Final = 130
 
-Say = Callable[[str], None]
+LinePrinter = Callable[[str], None]
 
 
-async def follow(address: str, say: Say) -> int:
+async def follow(address: str, print_line: LinePrinter) -> int:
     """Print a cluster's events until Ctrl-C, for `inspect --plain`."""
     source = open_source(address)
     source.start()
     with stop_requests() as stopping:
         try:
-            await _print_events(source, [], say, stopping)
+            await _print_events(source, [], print_line, stopping)
         finally:
             await source.close()
     return INTERRUPTED if stopping.interrupted else 0
 
 
-async def follow_demo(options: DemoOptions, say: Say, lasting_s: float | None) -> int:
-    """Run the demo and print its events until Ctrl-C or for `lasting_s` seconds.
+async def follow_demo(
+    options: DemoOptions, print_line: LinePrinter, duration_s: float | None
+) -> int:
+    """Run the demo and print its events until Ctrl-C or for `duration_s` seconds.
 
     After a timed run, read back every acknowledged write and return 1 if any is missing. May raise
     `LabError`.
@@ -56,13 +58,13 @@ async def follow_demo(options: DemoOptions, say: Say, lasting_s: float | None) -
     summary = f"seed {options.seed}, {count}, {options.profile} profile"
     if replicas_for(options.nodes) == 1:
         summary += f", {ONE_COPY}"
-    say(f"{clock(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else ""))
+    print_line(f"{clock(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else ""))
     demo = Demo(options, on_fact)
     source.start()
     with stop_requests() as stopping:
-        endless = lasting_s is None
+        endless = duration_s is None
         printing = asyncio.create_task(
-            _print_events(source, lab_facts, say, stopping, endless=endless)
+            _print_events(source, lab_facts, print_line, stopping, endless=endless)
         )
         starting = asyncio.create_task(demo.start())
         stopped = asyncio.create_task(stopping.wait())
@@ -71,14 +73,14 @@ async def follow_demo(options: DemoOptions, say: Say, lasting_s: float | None) -
             await asyncio.wait((starting, stopped, printing), return_when=first)
             if starting.done():
                 starting.result()
-                await asyncio.wait((stopped, printing), timeout=lasting_s, return_when=first)
+                await asyncio.wait((stopped, printing), timeout=duration_s, return_when=first)
             if printing.done():
                 printing.result()  # This raises if the output pipe was closed.
             if stopping.is_set():
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
             audit = await demo.audit()
-            say(f"{clock(now_us())}  --  audit: {audit}")
+            print_line(f"{clock(now_us())}  --  audit: {audit}")
             return 1 if audit.unreadable else 0
         finally:
             stopping.set()
@@ -87,7 +89,7 @@ async def follow_demo(options: DemoOptions, say: Say, lasting_s: float | None) -
             await asyncio.gather(printing, starting, stopped, return_exceptions=True)
 
 
-def nobody_reads() -> bool:
+def stdout_is_closed() -> bool:
     """Return whether the reader of standard output has closed the pipe, without writing to it."""
     if not hasattr(select, "poll"):
         return False
@@ -102,7 +104,7 @@ def nobody_reads() -> bool:
 async def _print_events(
     source: LiveSource | ForeignSource,
     lab_facts: list[Fact],
-    say: Say,
+    print_line: LinePrinter,
     stopping: Stopping,
     *,
     endless: bool = True,
@@ -111,14 +113,14 @@ async def _print_events(
     true, a closed output pipe raises `BrokenPipeError`.
     """
     view = ClusterView()
-    plain = PlainLog(say)
+    plain = PlainLog(print_line)
     while not stopping.is_set():
         try:
             async with asyncio.timeout(PERIOD_S):
                 await stopping.wait()
         except TimeoutError:
             pass
-        if endless and nobody_reads():
+        if endless and stdout_is_closed():
             raise BrokenPipeError
         batch: Sequence[Fact] = [*lab_facts, *source.drain()]
         lab_facts.clear()

@@ -18,7 +18,7 @@ from tui.terminal import can_draw
 from tui.view.format import counted, elapsed, size
 
 RECORD_PERIOD_S: Final = 0.1
-SAID_EVERY: Final = 10
+POLLS_PER_UPDATE: Final = 10
 """Number of polling periods between progress updates."""
 LINE_S: Final = 30
 """Seconds between progress lines when standard error is not a terminal."""
@@ -27,35 +27,35 @@ LOST: Final = ("removed", "replaced")
 """States of a recording file in which its data can no longer be read."""
 
 
-async def record_cluster(address: str, path: Path, lasting_s: float | None, prog: str) -> int:
-    """Record a cluster until Ctrl-C or for `lasting_s` seconds, and finalise the file.
+async def record_cluster(address: str, path: Path, duration_s: float | None, prog: str) -> int:
+    """Record a cluster until Ctrl-C or for `duration_s` seconds, and finalise the file.
 
     Raises `OSError` if the file can't be created, and `CommandError` if a later write fails.
     """
     source = open_source(address)
     recorders: list[Recorder] = []
     try:
-        return await _record(source, path, lasting_s, (without_secrets(address), prog), recorders)
+        return await _record(source, path, duration_s, (without_secrets(address), prog), recorders)
     except BrokenPipeError:
         raise  # The output pipe was closed, but the recording is complete.
     except OSError as error:
         if not recorders:
             raise  # The file could not be created.
-        raise disk_refused(path, recorders[0], error, prog) from None
+        raise write_error(path, recorders[0], error, prog) from None
 
 
 def _remove_empty_recording(path: Path, recorder: Recorder) -> None:
-    if recorder.file_fate == "":  # Otherwise the name belongs to another file now.
+    if recorder.file_status == "":  # Otherwise the name belongs to another file now.
         path.unlink(missing_ok=True)
 
 
-def cannot_create(path: Path, error: OSError) -> CommandError:
+def creation_error(path: Path, error: OSError) -> CommandError:
     """Return the error to raise when the file for a recording can't be created."""
     advice = "Choose a file in a directory that exists and is writable."
     return CommandError(f"{path}: {error.strerror or error}. {advice}", EXIT_FAILURE)
 
 
-def disk_refused(path: Path, recorder: Recorder, error: OSError, prog: str) -> CommandError:
+def write_error(path: Path, recorder: Recorder, error: OSError, prog: str) -> CommandError:
     """Return the error for a failed write to a recording, and delete the file if it is empty."""
     reason = error.strerror or error
     if not recorder.written:
@@ -74,7 +74,7 @@ def disk_refused(path: Path, recorder: Recorder, error: OSError, prog: str) -> C
 async def _record(
     source: LiveSource | ForeignSource,
     path: Path,
-    lasting_s: float | None,
+    duration_s: float | None,
     names: tuple[str, str],
     recorders: list[Recorder],
 ) -> int:
@@ -94,21 +94,21 @@ async def _record(
                     pass
                 recorder.observe(source.drain(), now_us())
                 polls += 1
-                if polls % SAID_EVERY == 0 and recorder.file_fate in LOST:
+                if polls % POLLS_PER_UPDATE == 0 and recorder.file_status in LOST:
                     break  # The file is gone, so further writes would be lost.
-                if is_terminal and polls % SAID_EVERY == 0:
+                if is_terminal and polls % POLLS_PER_UPDATE == 0:
                     print(f"\r{progress(recorder, now_us())}\x1b[K", end="", file=sys.stderr)
                     sys.stderr.flush()
                 elif not is_terminal and polls % (LINE_S * 10) == 0:
                     warn(progress(recorder, now_us()))
-                if lasting_s is not None and now_us() - started_at >= lasting_s * 1e6:
+                if duration_s is not None and now_us() - started_at >= duration_s * 1e6:
                     break
         finally:
             await source.close()
             recorder.observe(source.drain(), now_us())
     if is_terminal:
         print(file=sys.stderr)
-    if recorder.file_fate in LOST:
+    if recorder.file_status in LOST:
         raise CommandError(f"{path} was {_describe_loss(recorder)}", EXIT_FAILURE)
     if not recorder.view.nodes:
         _remove_empty_recording(path, recorder)
@@ -117,7 +117,7 @@ async def _record(
             EXIT_FAILURE,
         )
     say(f"{path}: {progress(recorder, now_us())}")
-    if recorder.file_fate == "moved":
+    if recorder.file_status == "moved":
         say(
             f"The recording is complete, but its file was moved. To view the recording, run: {prog} replay NEW_PATH"
         )
@@ -127,7 +127,7 @@ async def _record(
 
 
 def _describe_loss(recorder: Recorder) -> str:
-    if recorder.file_fate == "removed":
+    if recorder.file_status == "removed":
         return (
             "deleted during the recording, so the recorded events are lost. Record to a new file."
         )

@@ -49,16 +49,16 @@ rejects the message as invalid, and 3 if no node responds.
 """
 
 SCORES: Final = '{"scores": {}}'
-PATIENCE_S: Final = 8.0
+CALL_TIMEOUT_S: Final = 8.0
 """Request timeout in seconds. A node can wait five seconds for a room that is moving."""
 CLOSED: Final = (404, 409)
 """HTTP statuses for a valid request to a room that isn't open or has crashed too often."""
-AGAIN_S: Final = 0.5
+RETRY_DELAY_S: Final = 0.5
 """Seconds to wait before rechecking an apparent duplicate room, which might only have moved."""
 
 
-def add(words: Commands) -> None:
-    command = words.add(
+def add(commands: Commands) -> None:
+    command = commands.add(
         "rooms", rooms, "List the rooms (named, stateful actors) and the nodes that run them"
     )
     add_address(command, json=True)
@@ -67,7 +67,7 @@ def add(words: Commands) -> None:
     )
     command.epilog = ROOMS_END
 
-    command = words.add(
+    command = commands.add(
         "room", room, "Open or close a room (a named, stateful actor), or send it a message"
     )
     command.formatter_class = argparse.RawDescriptionHelpFormatter
@@ -117,7 +117,7 @@ def rooms(args: argparse.Namespace) -> int:
     listing = _fetch_rooms(args.address)
     doubled = find_duplicate_rooms(listing)
     if doubled:
-        time.sleep(AGAIN_S)
+        time.sleep(RETRY_DELAY_S)
         listing = _fetch_rooms(args.address)
         before, doubled = doubled, find_duplicate_rooms(listing)
         doubled = [name for name in doubled if name in before]
@@ -129,12 +129,12 @@ def rooms(args: argparse.Namespace) -> int:
     return EXIT_OK if report.fine else EXIT_FAILURE
 
 
-def _fetch_rooms(at: str) -> Any:
+def _fetch_rooms(address: str) -> Any:
     from tui.cli.text.rooms import read_rooms
 
-    listing = read_rooms(send_request(at, "GET", "/rooms", patience_s=PATIENCE_S)[2])
+    listing = read_rooms(send_request(address, "GET", "/rooms", timeout_s=CALL_TIMEOUT_S)[2])
     if listing is None:
-        raise NotANodeError(at)
+        raise NotANodeError(address)
     return listing
 
 
@@ -147,7 +147,7 @@ def room(args: argparse.Namespace) -> int:
     from tui.cli.text.rooms import RoomReply, reply_json, reply_note
 
     act, message = _parse_request(args)
-    with connect(args.address, PATIENCE_S) as client:
+    with connect(args.address, CALL_TIMEOUT_S) as client:
         try:
             result = _send(client, args, act, message)
         except RequestError as error:
@@ -190,10 +190,10 @@ def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
     return act, read_standard_input() if message == "-" else os.fsencode(message)
 
 
-def _send(client: Client, args: argparse.Namespace, act: str, message: bytes) -> RoomResult:
-    if act == "open":
+def _send(client: Client, args: argparse.Namespace, action: str, message: bytes) -> RoomResult:
+    if action == "open":
         return client.open_room(args.name, args.behaviour or None, message, keep=args.keep)
-    if act == "close":
+    if action == "close":
         return client.close_room(args.name)
-    send = client.cast_room if act == "cast" else client.call_room
+    send = client.cast_room if action == "cast" else client.call_room
     return send(args.name, message, idempotent=args.again)

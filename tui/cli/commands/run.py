@@ -16,11 +16,11 @@ from tui.cli.options import (
     add_appearance,
     add_log,
     add_serve,
-    appearance_of,
-    log_of,
-    page_of,
+    appearance_from_args,
+    create_browser_page,
+    open_log,
     print_and_log,
-    served,
+    serve_errors_as_command_errors,
 )
 from tui.cli.output import stream, warn
 from tui.cli.parser import Commands, Parser, run_async
@@ -29,8 +29,8 @@ from tui.terminal import can_draw
 NODES_HELP = "Number of nodes, from 1 to 30 (default: 5)"
 
 
-def add(words: Commands) -> None:
-    parser = words.add(
+def add(commands: Commands) -> None:
+    parser = commands.add(
         "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
     )
     parser.add_argument("--nodes", type=node_count, default=5, metavar="N", help=NODES_HELP)
@@ -50,7 +50,7 @@ def add(words: Commands) -> None:
     )
     add_log(parser)
 
-    parser = words.add(
+    parser = commands.add(
         "up", up, "Start a local cluster without the dashboard, and run it until Ctrl-C"
     )
     add = parser.add_argument
@@ -86,8 +86,10 @@ def add(words: Commands) -> None:
     )
     add_log(parser)
 
-    parser = words.add("node", node, "Run a single node in the foreground")
-    if {"node", "completion"} & set(words.called[:2]):  # The defaults of a node are slow to import.
+    parser = commands.add("node", node, "Run a single node in the foreground")
+    if {"node", "completion"} & set(
+        commands.called[:2]
+    ):  # The defaults of a node are slow to import.
         from cluster.runtime.options import add_arguments
 
         add_arguments(parser)
@@ -119,25 +121,27 @@ def demo(args: argparse.Namespace) -> int:
     options = DemoOptions(
         nodes=args.nodes, profile=args.profile, seed=seed, architecture=args.architecture
     )
-    log = log_of(args)
+    log = open_log(args)
     try:
-        page = page_of(args, "demo", acts=True)
+        page = create_browser_page(args, "demo", allow_faults=True)
         if page is None and (args.plain or not can_draw()):
             from tui.cli.commands.plain import follow_demo
 
             is_timed = args.lasting is not None
-            return run_async(follow_demo(options, print_and_log(log, ends=is_timed), args.lasting))
+            return run_async(
+                follow_demo(options, print_and_log(log, ignore_closed_pipe=is_timed), args.lasting)
+            )
         # Postpone garbage collection during the imports. The dashboard sets its own threshold
         # later.
         gc.set_threshold(200_000)
-        appearance = appearance_of(args)
+        appearance = appearance_from_args(args)
         from tui.app import run_demo as run_dashboard
         from tui.dashboard.app import SWITCH
 
         tutorial = getattr(args, "tutorial", None) if page is None and not args.lasting else None
 
         def run_once() -> int:
-            with served():
+            with serve_errors_as_command_errors():
                 return run_dashboard(
                     options,
                     args.lasting,
@@ -210,8 +214,10 @@ def node(args: argparse.Namespace) -> int:
 WORKLOADS = ("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter")
 
 
-def add_maelstrom(words: Commands) -> None:
-    parser = words.add("maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness")
+def add_maelstrom(commands: Commands) -> None:
+    parser = commands.add(
+        "maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness"
+    )
     parser.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
     parser.add_argument(
         "--flush",

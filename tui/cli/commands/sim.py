@@ -17,9 +17,9 @@ from tui.cli.options import (
     JSON_HELP,
     add_appearance,
     add_serve,
-    appearance_of,
-    page_of,
-    served,
+    appearance_from_args,
+    create_browser_page,
+    serve_errors_as_command_errors,
 )
 from tui.cli.parser import Commands, Parser
 from tui.terminal import can_draw
@@ -70,8 +70,8 @@ a process keep running after a network partition, swarm#86).
 """
 
 
-def add(words: Commands) -> None:
-    command = words.add(
+def add(commands: Commands) -> None:
+    command = commands.add(
         "sim", sim, "Run a simulated cluster in the dashboard, or test it under faults"
     )
     command.epilog = ENDS
@@ -83,7 +83,7 @@ def add(words: Commands) -> None:
     )
     add(
         "--seed",
-        type=world_seed,
+        type=parse_seed,
         metavar="SEED",
         help="Random seed of the simulation (default: random)",
     )
@@ -95,7 +95,7 @@ def add(words: Commands) -> None:
     )
     add(
         "--nodes",
-        type=world_size,
+        type=parse_cluster_size,
         metavar="N",
         help="Number of nodes, from 3 to 1000 (default: 5, or a random number from 5 to 9 with --check)",
     )
@@ -192,7 +192,7 @@ def _add_files(command: Parser) -> None:
         command.add_argument(name, type=type_, metavar=metavar, help=f"{text} (requires --check)")
 
 
-class Files(NamedTuple):
+class OutputFiles(NamedTuple):
     """Output files of a simulation. None or an empty string disables a file."""
 
     history: str | None = None
@@ -200,7 +200,7 @@ class Files(NamedTuple):
     shiviz: str | None = None
 
 
-def world_seed(text: str) -> int:
+def parse_seed(text: str) -> int:
     try:
         seed = int(text)
     except ValueError:
@@ -222,7 +222,7 @@ def seed_range(text: str) -> range:
     return range(int(match[1]), int(match[2]) + 1)
 
 
-def world_size(text: str) -> int:
+def parse_cluster_size(text: str) -> int:
     """Parse the number of simulated nodes."""
     least, most = NODES
     if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
@@ -279,7 +279,7 @@ def sim(args: argparse.Namespace) -> int:
     if args.serve is not None or args.host is not None:
         raise CommandError("--check cannot be used with --serve or --host", EXIT_USAGE)
     args.faults = args.faults or "hell"
-    files = Files(args.history, args.elle, args.shiviz)
+    files = OutputFiles(args.history, args.elle, args.shiviz)
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise CommandError(message, EXIT_USAGE)
@@ -288,12 +288,14 @@ def sim(args: argparse.Namespace) -> int:
     output = TrialOutput(json=args.json, prog=args.prog)
     if args.seeds is not None:
         orders = [_order(args, seed) for seed in args.seeds]
-        fine = sweep(output, orders, jobs=args.jobs, twice=not args.once)
+        fine = sweep(output, orders, jobs=args.jobs, check_determinism=not args.once)
         return EXIT_OK if fine else EXIT_FAILURE
     from tui.cli.commands.run import fresh_seed
 
     order = _order(args, args.seed if args.seed is not None else fresh_seed())
-    fine = trial(output, order, twice=not args.once, shrink=not args.no_shrink, files=files)
+    fine = trial(
+        output, order, check_determinism=not args.once, shrink=not args.no_shrink, files=files
+    )
     return EXIT_OK if fine else EXIT_FAILURE
 
 
@@ -309,7 +311,7 @@ def watch(args: argparse.Namespace) -> int:
         raise CommandError("--inject requires --record FILE.rec", EXIT_USAGE)
     if recorded is not None and args.serve is not None:
         raise CommandError("--record cannot be used with --serve", EXIT_USAGE)
-    page = page_of(args, "sim", acts=True, simulated=True)
+    page = create_browser_page(args, "sim", allow_faults=True, simulated=True)
     if recorded is None and page is None and not can_draw():
         message = (
             "the dashboard requires a terminal. To run without one, use --record FILE.rec or "
@@ -340,8 +342,8 @@ def watch(args: argparse.Namespace) -> int:
             setup, recorded, lasting_us, planned_faults(args.do, lasting_us), args.prog
         )
     try:
-        with served():
-            return run_sim(setup, args.speed, page=page, appearance=appearance_of(args))
+        with serve_errors_as_command_errors():
+            return run_sim(setup, args.speed, page=page, appearance=appearance_from_args(args))
     except SimError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
 

@@ -36,7 +36,7 @@ from cluster.sim.trial import (
     options_of,
     trial_worker,
 )
-from tui.cli.commands.sim import Files
+from tui.cli.commands.sim import OutputFiles
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
 from tui.cli.output import show, warn
 from tui.cli.text.sim_check import (
@@ -65,14 +65,14 @@ def _save(file: Path, text: str) -> None:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
 
 
-def write_histories(folder: str, played: Trial) -> list[str]:
+def write_histories(folder: str, simulation: Trial) -> list[str]:
     """Export a simulation's operations for the elle-cli consistency checker, with one file per
     model. Return lines of text that describe the files.
     """
     directory = Path(folder)
     directory.mkdir(parents=True, exist_ok=True)
     lines: list[str] = []
-    for export in elle_files(jepsen_history(played.history)):
+    for export in elle_files(jepsen_history(simulation.history)):
         _save(directory / export.name, export.text)
         omitted = (
             f", {export.left_out:,} omitted because the model cannot express them"
@@ -128,15 +128,15 @@ class TrialOutput:
         self._is_terminal = can_draw(sys.stderr)
         self._is_progress_visible = False
 
-    def say(self, *lines: str) -> None:
+    def print_lines(self, *lines: str) -> None:
         self._clear()
         for line in lines:
             (warn if self.json else show)(line)
 
-    def document(self, found: dict[str, Any]) -> None:
+    def document(self, document: dict[str, Any]) -> None:
         self._clear()
         if self.json:
-            show(json.dumps(found, indent=2))
+            show(json.dumps(document, indent=2))
 
     def progress(self, line: str) -> None:
         """Print a progress line, unless the previous one was printed too recently."""
@@ -162,13 +162,18 @@ class TrialOutput:
 
 
 def trial(
-    output: TrialOutput, order: TrialOrder, *, twice: bool, shrink: bool, files: Files
+    output: TrialOutput,
+    order: TrialOrder,
+    *,
+    check_determinism: bool,
+    shrink: bool,
+    files: OutputFiles,
 ) -> bool:
     """Simulate one seed and check its invariants. Return whether all checks passed."""
     options = options_of(order)
     _check_episode_numbers(options)
-    output.say(*options.lines(), f"{len(draw_episodes(options))} fault episodes")
-    worker = trial_worker(HASH_SEEDS[0]) if twice else None
+    output.print_lines(*options.lines(), f"{len(draw_episodes(options))} fault episodes")
+    worker = trial_worker(HASH_SEEDS[0]) if check_determinism else None
     try:
         if worker is not None:
             worker.send(order)
@@ -192,13 +197,13 @@ def trial(
     finally:
         if worker is not None:
             worker.stop()
-    output.say(summary_line(result, took_s))
+    output.print_lines(summary_line(result, took_s))
     if files.elle:
-        output.say(*write_histories(files.elle, simulation))
+        output.print_lines(*write_histories(files.elle, simulation))
     if files.shiviz:
-        output.say(*write_trace(files.shiviz, options))
+        output.print_lines(*write_trace(files.shiviz, options))
     if difference is not None:
-        output.say(*difference_lines(difference, command(output.prog, order)))
+        output.print_lines(*difference_lines(difference, command(output.prog, order)))
     shortest = (order, result)
     if result.broken is not None:
         shortest = _report_failure(output, order, result, shrink=shrink)
@@ -237,7 +242,7 @@ def _report_failure(
 ) -> tuple[TrialOrder, Result]:
     broken = result.broken
     assert broken is not None
-    output.say("", f"invariant violated ({broken.judge}): {broken.sentence}")
+    output.print_lines("", f"invariant violated ({broken.judge}): {broken.sentence}")
     if shrink:
 
         def on_better(tries: int, best: Result) -> None:
@@ -250,15 +255,17 @@ def _report_failure(
         search = Shrink(order, result, lambda tried: execute_trial_order(tried).result, on_better)
         order, result = search.search()
         order = replace(order, nodes=result.options.nodes, rooms=result.options.rooms.count)
-        output.say("", f"shortest failing run found in {search.tries} attempts:")
-    output.say(*trace_lines(result), "", f"to reproduce: {command(output.prog, order)}")
+        output.print_lines("", f"shortest failing run found in {search.tries} attempts:")
+    output.print_lines(*trace_lines(result), "", f"to reproduce: {command(output.prog, order)}")
     return order, result
 
 
 # --- Multiple seeds ------------------------------------------------------------------------------
 
 
-def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bool) -> bool:
+def sweep(
+    output: TrialOutput, orders: list[TrialOrder], *, jobs: int, check_determinism: bool
+) -> bool:
     """Simulate many seeds, continuing after failures, and list the seeds that failed. Return
     whether all seeds passed.
 
@@ -267,7 +274,7 @@ def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bo
     first = orders[0]
     count = jobs or os.cpu_count() or 1
     seeds = f"seeds {first.seed}..{orders[-1].seed}"
-    each = "each twice under different hash seeds" if twice else "each once"
+    each = "each twice under different hash seeds" if check_determinism else "each once"
     size = first.nodes or REPORTED_FAILURE_NODES.get(first.faults)
     default_size = "3 or 5" if first.faults == "voters" else "5 to 9"
     nodes = f"{size or default_size} nodes"
@@ -276,8 +283,10 @@ def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bo
     done, messages, virtual, failures = 0, 0, 0, list[dict[str, Any]]()
     interrupted = False
     try:
-        output.say(f"{seeds}, faults {first.faults}, {nodes}, {span}, {each}, {count} processes")
-        with Sweep(count, twice=twice) as workers:
+        output.print_lines(
+            f"{seeds}, faults {first.faults}, {nodes}, {span}, {each}, {count} processes"
+        )
+        with Sweep(count, twice=check_determinism) as workers:
             for order, answer, difference in workers.play(orders):
                 done += 1
                 messages += answer.result.messages
@@ -285,15 +294,15 @@ def sweep(output: TrialOutput, orders: list[TrialOrder], *, jobs: int, twice: bo
                 if (reason := failure_reason(answer, difference)) is not None:
                     command_line = command(output.prog, order)
                     failures.append({"seed": order.seed, "why": reason, "command": command_line})
-                    output.say(f"seed {order.seed} failed ({reason})", f"  {command_line}")
+                    output.print_lines(f"seed {order.seed} failed ({reason})", f"  {command_line}")
                 output.progress(f"{done} of {len(orders)} seeds, {len(failures)} failed")
     except KeyboardInterrupt:
         interrupted = True
     took_s = time.monotonic() - started_at
     if interrupted and failures:
-        output.say("failed so far:", *(f"  {each['command']}" for each in failures))
+        output.print_lines("failed so far:", *(f"  {each['command']}" for each in failures))
     completed = f"interrupted after {done} of {len(orders)}" if interrupted else f"{done}"
-    output.say(
+    output.print_lines(
         f"{completed} seeds, {len(failures)} failed; {virtual / SECOND:,.0f} virtual s in "
         f"{took_s:.1f} s, {messages:,} messages"
     )

@@ -37,14 +37,14 @@ class PlannedFault(NamedTuple):
     text: str
 
 
-def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[PlannedFault]:
+def planned_faults(fault_arguments: list[list[str]] | None, duration_us: int) -> list[PlannedFault]:
     """Parse the arguments of each `--inject` option, such as `5 kill n3`, and sort the faults by
     time.
 
     The arguments may be quoted as one string. Raises `CommandError` if a time is invalid.
     """
     planned: list[PlannedFault] = []
-    for arguments in asked or []:
+    for arguments in fault_arguments or []:
         time_text, _, text = " ".join(arguments).strip().partition(" ")
         try:
             at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(seconds(time_text) * 1e6)
@@ -55,9 +55,9 @@ def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[Plann
                 "5 kill n3",
                 EXIT_USAGE,
             ) from None
-        if at_us >= lasting_us:
+        if at_us >= duration_us:
             message = (
-                f"--inject {time_text} {text}: the simulation ends after {lasting_us / 1e6:g} s. "
+                f"--inject {time_text} {text}: the simulation ends after {duration_us / 1e6:g} s. "
                 "Use an earlier time, or increase --for."
             )
             raise CommandError(message, EXIT_USAGE)
@@ -66,12 +66,12 @@ def planned_faults(asked: list[list[str]] | None, lasting_us: int) -> list[Plann
 
 
 def record_simulation(
-    setup: Setup, path: Path, lasting_us: int, planned: list[PlannedFault], prog: str
+    setup: Setup, path: Path, duration_us: int, planned: list[PlannedFault], prog: str
 ) -> int:
     """Run a simulation and record its events in `path`. Print each injected fault with its time."""
     from cluster.sim.interactive import WatchSession as Session
     from cluster.sim.simulator import START
-    from tui.cli.commands.record import cannot_create, disk_refused, progress
+    from tui.cli.commands.record import creation_error, progress, write_error
     from tui.recording.writer import Recorder as Writing
 
     faults = [
@@ -83,25 +83,25 @@ def record_simulation(
     try:
         recorder = Writing(path, "sim", START, "sim")
     except OSError as error:
-        raise cannot_create(path, error) from None
+        raise creation_error(path, error) from None
     try:
         with recorder:
-            world = _RecordedSimulation(session, recorder, START, START + lasting_us)
+            world = _RecordedSimulation(session, recorder, START, START + duration_us)
             for planned_fault, fault in faults:
                 world.play(START + planned_fault.at_us)
                 world.inject(planned_fault, fault)
-            world.play(START + lasting_us)
+            world.play(START + duration_us)
     except OSError as error:
-        raise disk_refused(path, recorder, error, prog) from None
+        raise write_error(path, recorder, error, prog) from None
     except KeyboardInterrupt:
         if recorder.written:
             summary = progress(recorder, recorder.view.at)
             say(f"{path}: {summary}; interrupted before the end of the simulation")
-        elif recorder.file_fate == "":
+        elif recorder.file_status == "":
             path.unlink(missing_ok=True)
         raise
     say(f"{path}: {progress(recorder, world.now)}, seed {setup.seed}")
-    export_s = min(20, lasting_us // 1_000_000)
+    export_s = min(20, duration_us // 1_000_000)
     quoted_path = shlex.quote(str(path))
     page_path = shlex.quote(str(path.with_suffix(".html")))
     say(

@@ -66,12 +66,14 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
     available = width - INDENT - NAME - sum(columns) - 2 * len(columns)
     beside = available >= CHART_WIDTH_RANGE[0]
     cells = min(available if beside else width - INDENT - NAME, CHART_WIDTH_RANGE[1])
-    table = [("", _axis(comparison, cells), _format_row(COLUMN_HEADINGS, columns, beside=beside))]
+    table = [
+        ("", _axis(comparison, cells), _format_row(COLUMN_HEADINGS, columns, side_by_side=beside))
+    ]
     table += [
         (
             row.architecture,
             availability_chart(row.strip, comparison.lasting_us, cells),
-            _format_row(figures, columns, beside=beside),
+            _format_row(figures, columns, side_by_side=beside),
         )
         for row, figures in zip(comparison.rows, rows, strict=True)
     ]
@@ -100,14 +102,14 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
     return [line.rstrip() for line in lines]
 
 
-def _wrap(head: str, text: str, width: int) -> list[str]:
-    return wrap(text, max(width, 40), initial_indent=head, subsequent_indent=" " * len(head))
+def _wrap(prefix: str, text: str, width: int) -> list[str]:
+    return wrap(text, max(width, 40), initial_indent=prefix, subsequent_indent=" " * len(prefix))
 
 
-def _format_row(cells: tuple[str, ...], columns: list[int], *, beside: bool) -> str:
-    gap = "  " if beside else " "
+def _format_row(cells: tuple[str, ...], columns: list[int], *, side_by_side: bool) -> str:
+    gap = "  " if side_by_side else " "
     line = gap.join(f"{cell:>{width}}" for cell, width in zip(cells, columns, strict=True))
-    return gap + line if beside else line
+    return gap + line if side_by_side else line
 
 
 def _metric_cells(row: ArchitectureResult) -> tuple[str, ...]:
@@ -131,23 +133,27 @@ def share(bucket: OutcomeCounts) -> str:
     return "-" if bucket.share is None else percent(bucket.share)
 
 
-def availability_chart(buckets: tuple[OutcomeCounts, ...], lasting_us: int, cells: int) -> str:
+def availability_chart(buckets: tuple[OutcomeCounts, ...], duration_us: int, cells: int) -> str:
     """Return a bar chart of availability over time, with one character per equal interval."""
     tried, ok = [0] * cells, [0] * cells
     for bucket in buckets:
-        cell = min(max(bucket.began * cells // lasting_us, 0), cells - 1)
+        cell = min(max(bucket.began * cells // duration_us, 0), cells - 1)
         tried[cell] += bucket.tried
         ok[cell] += bucket.ok
     return "".join(map(_cell, tried, ok))
 
 
-def _cell(tried: int, ok: int) -> str:
-    if not tried:
+def _cell(attempted: int, ok: int) -> str:
+    if not attempted:
         return NO_REQUESTS
     if not ok:
         return ALL_FAILED
     # Reserve the full block for 100%, so that even a single failure is visible.
-    return LEVELS[-1] if ok == tried else LEVELS[min(ok * len(LEVELS) // tried, len(LEVELS) - 2)]
+    return (
+        LEVELS[-1]
+        if ok == attempted
+        else LEVELS[min(ok * len(LEVELS) // attempted, len(LEVELS) - 2)]
+    )
 
 
 def _axis(comparison: Comparison, cells: int) -> str:

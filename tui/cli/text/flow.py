@@ -22,7 +22,7 @@ STAGE_METRICS: Final = (
 )  # fmt: skip
 
 
-def merge_flows(answers: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
+def merge_flows(responses: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
     """Merge the `/flows` responses of all nodes into the document for `flow --json`.
 
     A response of None means that the node is unreachable. The field names of the document are a
@@ -30,7 +30,7 @@ def merge_flows(answers: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
     """
     latest: dict[str, dict[str, Any]] = {}
     rows: dict[tuple[str, str, str], dict[str, Any]] = {}
-    for node, response in answers.items():
+    for node, response in responses.items():
         if response is None:
             continue
         for flow in response["flows"]:
@@ -41,26 +41,26 @@ def merge_flows(answers: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
         for row in response["stages"]:
             rows[row["flow"], row["stage"], node] = row
     return {
-        "flows": [_flow(latest[name], rows, answers) for name in sorted(latest)],
-        "silent": [node for node, response in answers.items() if response is None],
+        "flows": [_flow(latest[name], rows, responses) for name in sorted(latest)],
+        "silent": [node for node, response in responses.items() if response is None],
     }
 
 
-def stalled_pipelines(found: dict[str, Any]) -> list[str]:
+def stalled_pipelines(report: dict[str, Any]) -> list[str]:
     """Return the names of the running pipelines that have a stage on an unreachable node."""
-    return [flow["name"] for flow in found["flows"] if flow["stalled_at"]]
+    return [flow["name"] for flow in report["flows"] if flow["stalled_at"]]
 
 
-def queued_items(found: dict[str, Any], name: str) -> int:
+def queued_items(report: dict[str, Any], name: str) -> int:
     """Return the number of items queued in a pipeline, counting only the stages on reachable nodes."""
-    matching = [flow for flow in found["flows"] if flow["name"] == name]
+    matching = [flow for flow in report["flows"] if flow["name"] == name]
     return sum(s["now"]["queue"] for flow in matching for s in flow["stages"] if s["now"])
 
 
 def _flow(
     flow: dict[str, Any],
     rows: dict[tuple[str, str, str], dict[str, Any]],
-    answers: dict[str, dict[str, Any] | None],
+    responses: dict[str, dict[str, Any] | None],
 ) -> dict[str, Any]:
     stages: list[dict[str, Any]] = []
     for spec in flow["stages"]:
@@ -79,7 +79,7 @@ def _flow(
         "queue_max",
         "lasting_us",
     )
-    missing = {s["node"]: None for s in stages if answers.get(s["node"]) is None}
+    missing = {s["node"]: None for s in stages if responses.get(s["node"]) is None}
     return {
         **{name: flow[name] for name in copied_fields},
         "stalled_at": [] if flow["stopped"] else list(missing),
@@ -114,13 +114,13 @@ class PipelineWatch:
         self._left: dict[tuple[str, str], int] = {}
         self._at = 0
 
-    def text(self, found: dict[str, Any], now: int) -> list[str]:
+    def text(self, report: dict[str, Any], now: int) -> list[str]:
         """Record a poll taken at `now` (in microseconds), and format it as lines of text."""
         elapsed_us, self._at = (now - self._at if self._at else 0), now
-        running = [flow for flow in found["flows"] if not flow["stopped"]]
+        running = [flow for flow in report["flows"] if not flow["stopped"]]
         if not running:
             return [
-                *self._unreachable_lines(found),
+                *self._unreachable_lines(report),
                 "No pipelines are running. To start one, use `flow ADDRESS start NAME --on "
                 "NODE NODE...`.",
             ]
@@ -128,7 +128,7 @@ class PipelineWatch:
         for flow in running:
             lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_state_suffix(flow)}")
             lines += [self._stage(flow, stage, elapsed_us) for stage in flow["stages"]]
-        return [*self._unreachable_lines(found), *lines]
+        return [*self._unreachable_lines(report), *lines]
 
     def _unreachable_lines(self, document: dict[str, Any]) -> list[str]:
         return [f"{node} is not responding." for node in document["silent"]]

@@ -174,25 +174,28 @@ def _state(stage: IncidentStage) -> State:
 # --- Text output ---------------------------------------------------------------------------------
 
 
-def incidents_text(said: IncidentsDocument) -> list[str]:
+def incidents_text(document: IncidentsDocument) -> list[str]:
     """Format each incident with its stages, oldest first, followed by warnings about missing
     history.
     """
-    lines = [said.cause, ""] if said.cause else []
-    for incident in said.incidents:
+    lines = [document.cause, ""] if document.cause else []
+    for incident in document.incidents:
         lines += [f"{clock(incident.began)}  {incident.summary}", *_rows(incident), ""]
-    if not said.incidents:
+    if not document.incidents:
         lines.append("No incidents recorded.")
-    elif said.open:
-        lines.append(f"{said.open} of {counted(len(said.incidents), 'incident')} still open.")
+    elif document.open:
+        lines.append(
+            f"{document.open} of {counted(len(document.incidents), 'incident')} still open."
+        )
     else:
-        lines.append(f"{counted(len(said.incidents), 'incident')} recorded, none still open.")
+        lines.append(f"{counted(len(document.incidents), 'incident')} recorded, none still open.")
     lines += [
-        f"{name} is not responding, so its event history is not included." for name in said.silent
+        f"{name} is not responding, so its event history is not included."
+        for name in document.silent
     ]
     lines += [
         f"{name} has discarded {count:,} older events, so earlier incidents might be missing."
-        for name, count in said.forgotten.items()
+        for name, count in document.forgotten.items()
     ]
     return lines
 
@@ -224,8 +227,8 @@ def _milestone_row(incident: IncidentDocument, milestone: MilestoneDocument) -> 
     ]
 
 
-def _format_offset(incident: IncidentDocument, at: int) -> str:
-    return f"+{(at - incident.began) / 1e6:.3f} s" if at else ""
+def _format_offset(incident: IncidentDocument, time_us: int) -> str:
+    return f"+{(time_us - incident.began) / 1e6:.3f} s" if time_us else ""
 
 
 def _stage_row(incident: IncidentDocument, stage: StageDocument) -> list[str]:

@@ -23,30 +23,34 @@ class KvResponse(NamedTuple):
     body: bytes
 
 
-def kv_json(said: KvResponse) -> str:
-    proof = parse_json(said.proof or "{}")
-    document: dict[str, Any] = {"status": said.status, "proof": proof, "context": said.context}
-    if said.verb == "get" and said.status == 200:
+def kv_json(response: KvResponse) -> str:
+    proof = parse_json(response.proof or "{}")
+    document: dict[str, Any] = {
+        "status": response.status,
+        "proof": proof,
+        "context": response.context,
+    }
+    if response.verb == "get" and response.status == 200:
         from base64 import b64encode
 
-        document["value"] = b64encode(said.body).decode()
-    elif said.body:
-        document["answer"] = parse_json(said.body)
+        document["value"] = b64encode(response.body).decode()
+    elif response.body:
+        document["answer"] = parse_json(response.body)
     return json.dumps(document)
 
 
-def kv_value(said: KvResponse, *, for_eyes: bool) -> bytes:
+def kv_value(response: KvResponse, *, for_terminal: bool) -> bytes:
     """Return the bytes to write to standard output.
 
-    If `for_eyes` is true, the output is for a terminal, so control characters are escaped and a
+    If `for_terminal` is true, the output is for a terminal, so control characters are escaped and a
     final newline is added.
     """
-    if said.verb != "get" or said.status not in (200, 300):
+    if response.verb != "get" or response.status not in (200, 300):
         return b""
-    if for_eyes and said.status == 300:
-        return "".join(map(_sibling_line, parse_json(said.body)["siblings"])).encode()
-    body = strip_control_bytes(said.body) if for_eyes else said.body
-    is_complete = said.status == 200 and (not for_eyes or body.endswith(b"\n"))
+    if for_terminal and response.status == 300:
+        return "".join(map(_sibling_line, parse_json(response.body)["siblings"])).encode()
+    body = strip_control_bytes(response.body) if for_terminal else response.body
+    is_complete = response.status == 200 and (not for_terminal or body.endswith(b"\n"))
     return body if is_complete else body + b"\n"
 
 
@@ -63,7 +67,7 @@ def _sibling_line(sibling: dict[str, Any]) -> str:
 
 
 def kv_notes(
-    said: KvResponse, prog: str = "masterless", key: str = "KEY", at: str = "ADDRESS"
+    response: KvResponse, prog: str = "masterless", key: str = "KEY", address: str = "ADDRESS"
 ) -> list[str]:
     """Return the lines for standard error: the quorum details, the causal context and advice on
     resolving siblings.
@@ -75,27 +79,27 @@ def kv_notes(
         return f"{prog} kv {verb} {arguments}"  # verbatim
 
     notes: list[str] = []
-    if said.status == 300:
+    if response.status == 300:
         notes.append(
             "The key has concurrent values (siblings). To replace them all with VALUE, run:"
         )
-        options = f"--at {at} --context {said.context}"
+        options = f"--at {address} --context {response.context}"
         notes.append(command_line("put", f"{quote(key)} VALUE", options))
-    if said.proof:
-        notes.append(f"proof: {said.proof}")
-    if said.context and said.status != 300:
-        notes.append(f"context: {said.context}")
-    if said.verb in ("put", "delete") and said.body:
-        remaining = parse_json(said.body).get("siblings", 0) - (said.verb == "put")
+    if response.proof:
+        notes.append(f"proof: {response.proof}")
+    if response.context and response.status != 300:
+        notes.append(f"context: {response.context}")
+    if response.verb in ("put", "delete") and response.body:
+        remaining = parse_json(response.body).get("siblings", 0) - (response.verb == "put")
         if remaining > 0:
             outcome = (
                 "The new value was stored as a sibling of the existing value"
-                if said.verb == "put"
+                if response.verb == "put"
                 else "The existing value was not deleted"
             )
             notes.append(
                 f"{outcome}, because a write replaces only the versions in its --context. To "
                 "see the current values, run:"
             )
-            notes.append(command_line("get", quote(key), f"--at {at}"))
+            notes.append(command_line("get", quote(key), f"--at {address}"))
     return notes

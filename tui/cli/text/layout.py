@@ -82,9 +82,11 @@ def fitted_table(rows: Sequence[Sequence[str]], width: int | None) -> list[str]:
     return result
 
 
-def clock(at: int) -> str:
+def clock(time_us: int) -> str:
     """Format a timestamp in microseconds as the local time of day, with milliseconds."""
-    return strftime("%H:%M:%S", localtime(at // 1_000_000)) + f".{at // 1_000 % 1_000:03d}"
+    return (
+        strftime("%H:%M:%S", localtime(time_us // 1_000_000)) + f".{time_us // 1_000 % 1_000:03d}"
+    )
 
 
 def to_json(value: Any) -> str:

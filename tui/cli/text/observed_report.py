@@ -214,7 +214,7 @@ def recovery_status(recovery: NodeRecovery) -> RecoveryStatus:
 # --- text ------------------------------------------------------------------------------------------
 
 
-def limited(lines: list[str], noun: str, command: str) -> list[str]:
+def truncate_lines(lines: list[str], noun: str, command: str) -> list[str]:
     """Truncate a long list to `LINES_MAX` lines, and append a note that `command` lists the rest. A
     list that exceeds the limit by only one line is returned unchanged.
     """

@@ -63,35 +63,35 @@ def _indexes(ring: Ring) -> tuple[tuple[int, ...], ...]:
     return tuple(tuple(index[owner] for owner in owners) for owners in ring.owners)
 
 
-def plan_document(found: RingPlan) -> Any:
-    return msgspec.to_builtins(found)
+def plan_document(plan: RingPlan) -> Any:
+    return msgspec.to_builtins(plan)
 
 
-def plan_text(found: RingPlan) -> list[str]:
+def plan_text(plan: RingPlan) -> list[str]:
     """Format a plan as one row per node, followed by totals and warnings."""
-    changes = [f"{joined(found.joins)} {_verb(found.joins, 'join')}"] if found.joins else []
-    changes += [f"{joined(found.drains)} {_verb(found.drains, 'drain')}"] if found.drains else []
+    changes = [f"{joined(plan.joins)} {_verb(plan.joins, 'join')}"] if plan.joins else []
+    changes += [f"{joined(plan.drains)} {_verb(plan.drains, 'drain')}"] if plan.drains else []
     rows = [["", "replicas", "after", "added", "removed", "keys to receive"]]
-    for share in found.shares:
+    for share in plan.shares:
         keys = "unknown" if share.keys is None else f"{share.keys:,}"
         counts = (share.before, share.after, share.gains, share.gives)
         rows.append([share.node, *(str(count) for count in counts), keys])
-    keys = "an unknown number of keys" if found.keys is None else counted(found.keys, "key")
-    moves = counted(len(found.moves), "partition replica")
+    keys = "an unknown number of keys" if plan.keys is None else counted(plan.keys, "key")
+    moves = counted(len(plan.moves), "partition replica")
     lines = [
         f"If {' and '.join(changes)}:",
         *table(rows),
         f"{moves} would move, containing {keys}.",
-        f"The most loaded node has {found.balance_before:.2f} times the mean number of "
-        f"replicas now, and would have {found.balance_after:.2f} times the mean.",
+        f"The most loaded node has {plan.balance_before:.2f} times the mean number of "
+        f"replicas now, and would have {plan.balance_after:.2f} times the mean.",
     ]
-    if found.short_after:
+    if plan.short_after:
         lines.append(
-            f"{counted(found.short_after, 'partition')} would have fewer than "
-            f"{found.owners_wanted} replicas"
+            f"{counted(plan.short_after, 'partition')} would have fewer than "
+            f"{plan.owners_wanted} replicas"
             + (
                 " (some already do)."
-                if found.short_before
+                if plan.short_before
                 else ", because too few nodes would remain."
             )
         )
@@ -143,25 +143,25 @@ def forget_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> di
     }
 
 
-def forget_preview_text(found: dict[str, Any]) -> list[str]:
+def forget_preview_text(preview: dict[str, Any]) -> list[str]:
     """Describe which data would move, and which might be lost, if nodes were removed permanently."""
-    names = joined(found["nodes"], len(found["nodes"]))
-    lost, behind = len(found["without_owner"]), len(found["maybe_behind"])
-    gone, members = found["of_ring"]
+    names = joined(preview["nodes"], len(preview["nodes"]))
+    lost, behind = len(preview["without_owner"]), len(preview["maybe_behind"])
+    gone, members = preview["of_ring"]
     lines = [f"Effects of permanently removing {names}:"]
     if gone:
         keys = "an unknown number of keys"
-        if found["keys"] is not None:
-            keys = counted(found["keys"], "key")
+        if preview["keys"] is not None:
+            keys = counted(preview["keys"], "key")
         lines.append(
-            f"  {counted(found['places'], 'partition replica')} will be rebuilt on other "
+            f"  {counted(preview['places'], 'partition replica')} will be rebuilt on other "
             f"nodes, containing {keys}."
         )
     else:
         lines.append("  No data will move, because the partitions have already been reassigned.")
     if lost:
         lines.append(
-            f"  LOST: {lost} of {found['partitions']} partitions have no other replica. "
+            f"  LOST: {lost} of {preview['partitions']} partitions have no other replica. "
             "Their keys will be lost, except for those that other nodes stored as hints."
         )
     if behind:
@@ -228,12 +228,12 @@ def _drain(row: DrainRow | None) -> dict[str, Any] | None:
     }
 
 
-def transfers_text(found: list[dict[str, Any]]) -> list[str]:
+def transfers_text(node_transfers: list[dict[str, Any]]) -> list[str]:
     """Format one line per node, and one line per active or waiting transfer."""
-    if not found:
+    if not node_transfers:
         return ["No partition transfers are in progress, and no hints are pending."]
     lines: list[str] = []
-    for entry in found:
+    for entry in node_transfers:
         parts: list[str] = []
         if entry["filling"]:
             waiting = f", waiting for {entry['waiting_on']}" if entry["waiting_on"] else ""

@@ -159,9 +159,9 @@ def ring(view: ClusterView, now: int) -> dict[str, Any]:
     }
 
 
-def ring_text(found: dict[str, Any]) -> list[str]:
+def ring_text(document: dict[str, Any]) -> list[str]:
     return [
-        f"ring {found['digest']}: {found['partitions']} partitions, "
-        f"{counted(found['n'], 'owner')} each",
-        *(f"{number:>5}  {' '.join(owners)}" for number, owners in enumerate(found["owners"])),
+        f"ring {document['digest']}: {document['partitions']} partitions, "
+        f"{counted(document['n'], 'owner')} each",
+        *(f"{number:>5}  {' '.join(owners)}" for number, owners in enumerate(document["owners"])),
     ]

@@ -86,19 +86,19 @@ def read_rooms(body: bytes) -> RoomsShown | None:
         return None
 
 
-def explain_missing_rooms(roll: RoomsShown, node: str) -> str:
+def explain_missing_rooms(listing: RoomsShown, node: str) -> str:
     """Return the reason that a node's rooms cannot be listed, or an empty string if they can."""
-    known = {row.node for row in roll.rooms}.union(roll.heard)
+    known = {row.node for row in listing.rooms}.union(listing.heard)
     if node in known:
         return ""
-    if node in roll.silent:
+    if node in listing.silent:
         return f"{node} did not respond"
-    if node in (*roll.unasked, *roll.removed):
+    if node in (*listing.unasked, *listing.removed):
         return f"cannot query {node} because it is marked as dead"
     return f"{node} is not a member of the cluster (members: {' '.join(sorted(known, key=_node_sort_key))})"
 
 
-def find_duplicate_rooms(roll: RoomsShown) -> list[str]:
+def find_duplicate_rooms(listing: RoomsShown) -> list[str]:
     """Return the rooms that are running in two processes at once.
 
     A room that is running on one node and still starting on another doesn't count, because it is
@@ -106,7 +106,7 @@ def find_duplicate_rooms(roll: RoomsShown) -> list[str]:
     """
     seen: set[str] = set()
     duplicates: dict[str, None] = {}
-    for row in roll.rooms:
+    for row in listing.rooms:
         if row.state == "serving":
             if row.room in seen:
                 duplicates[row.room] = None
@@ -114,46 +114,55 @@ def find_duplicate_rooms(roll: RoomsShown) -> list[str]:
     return list(duplicates)
 
 
-def rooms(roll: RoomsShown, *, doubled: Sequence[str] | None = None, node: str = "") -> RoomsReport:
+def rooms(
+    listing: RoomsShown, *, doubled: Sequence[str] | None = None, node: str = ""
+) -> RoomsReport:
     """Build the report for the whole cluster. If `node` is given, list only that node's rooms.
 
     `doubled` lists the duplicate rooms that a second request has confirmed. By default, the
-    duplicates are taken from `roll`.
+    duplicates are taken from `listing`.
     """
-    duplicates = find_duplicate_rooms(roll) if doubled is None else list(doubled)
-    failed = [row.room for row in roll.rooms if row.state == "failed"]
+    duplicates = find_duplicate_rooms(listing) if doubled is None else list(doubled)
+    failed = [row.room for row in listing.rooms if row.state == "failed"]
     # A starting room without a behaviour has been requested, but might never have been opened.
-    names = len({row.room for row in roll.rooms if row.behaviour})
-    blocked = list(dict.fromkeys(row.room for row in roll.rooms if row.blocked and row.behaviour))
-    node_names = {row.node for row in roll.rooms}.union(roll.heard)
+    names = len({row.room for row in listing.rooms if row.behaviour})
+    blocked = list(
+        dict.fromkeys(row.room for row in listing.rooms if row.blocked and row.behaviour)
+    )
+    node_names = {row.node for row in listing.rooms}.union(listing.heard)
     return RoomsReport(
-        sentence=_format_summary(roll, names, duplicates, failed, blocked),
+        sentence=_format_summary(listing, names, duplicates, failed, blocked),
         fine=not (
-            duplicates or failed or blocked or roll.silent or roll.unasked or _find_unrunnable(roll)
+            duplicates
+            or failed
+            or blocked
+            or listing.silent
+            or listing.unasked
+            or _find_unrunnable(listing)
         ),
         names=names,
         twice=duplicates,
         failed=failed,
         blocked=blocked,
-        silent=roll.silent,
-        unasked=roll.unasked,
-        removed=roll.removed,
+        silent=listing.silent,
+        unasked=listing.unasked,
+        removed=listing.removed,
         nodes=[
-            _summarize_node(n, roll)
+            _summarize_node(n, listing)
             for n in sorted(node_names, key=_node_sort_key)
             if node in ("", n)
         ],
-        rooms=[row for row in roll.rooms if node in ("", row.node)],
-        digest=roll.digest,
+        rooms=[row for row in listing.rooms if node in ("", row.node)],
+        digest=listing.digest,
     )
 
 
-def _find_unrunnable(roll: RoomsShown) -> list[str]:
+def _find_unrunnable(listing: RoomsShown) -> list[str]:
     """Return the rooms that can't run, because their node doesn't have the room's class or has no
     worker process.
     """
     return list(
-        dict.fromkeys(row.room for row in roll.rooms if row.error and row.state != "failed")
+        dict.fromkeys(row.room for row in listing.rooms if row.error and row.state != "failed")
     )
 
 
@@ -161,8 +170,8 @@ def _node_sort_key(name: str) -> tuple[int, str]:
     return len(name), name
 
 
-def _summarize_node(name: str, roll: RoomsShown) -> NodeRooms:
-    rows = [row for row in roll.rooms if row.node == name]
+def _summarize_node(name: str, listing: RoomsShown) -> NodeRooms:
+    rows = [row for row in listing.rooms if row.node == name]
     states = [row.state for row in rows]
     return NodeRooms(
         node=name,
@@ -178,24 +187,24 @@ def _summarize_node(name: str, roll: RoomsShown) -> NodeRooms:
 
 
 def _format_summary(
-    roll: RoomsShown, names: int, duplicates: list[str], failed: list[str], blocked: list[str]
+    listing: RoomsShown, names: int, duplicates: list[str], failed: list[str], blocked: list[str]
 ) -> str:
-    node_names = {row.node for row in roll.rooms if row.behaviour and row.state != "failed"}
-    no_rooms = "No rooms found" if roll.silent or roll.unasked else "No rooms are open"
+    node_names = {row.node for row in listing.rooms if row.behaviour and row.state != "failed"}
+    no_rooms = "No rooms found" if listing.silent or listing.unasked else "No rooms are open"
     summary = counted(names, "room") if names else no_rooms
     if node_names:
         summary += f" on {counted(len(node_names), 'node')}"
-    served = {row.room for row in roll.rooms if row.state == "serving"}
-    unrunnable = _find_unrunnable(roll)
+    served = {row.room for row in listing.rooms if row.state == "serving"}
+    unrunnable = _find_unrunnable(listing)
     stopped = {*failed, *unrunnable}
-    waiting = len({row.room for row in roll.rooms if row.behaviour} - served - stopped)
+    waiting = len({row.room for row in listing.rooms if row.behaviour} - served - stopped)
     parts: list[str] = []
     if duplicates:
         run = "runs" if len(duplicates) == 1 else "run"
         parts.append(f"{_format_room_names(duplicates)} {run} on MULTIPLE nodes")
     if failed:
         was = "was" if len(failed) == 1 else "were"
-        is_user_defined = any(row.detail for row in roll.rooms if row.state == "failed")
+        is_user_defined = any(row.detail for row in listing.rooms if row.state == "failed")
         verb = "quarantined" if is_user_defined else "stopped"
         parts.append(f"{_format_room_names(failed)} {was} {verb} after too many crashes")
     if unrunnable:
@@ -207,27 +216,27 @@ def _format_summary(
         starts = "is starting or moving" if waiting == 1 else "are starting or moving"
         parts.append(f"{waiting:,} {starts}")
     if names and not parts:
-        scope = " on the reachable nodes" if roll.unasked else ""
+        scope = " on the reachable nodes" if listing.unasked else ""
         parts.append(
             ("each has exactly one instance" if names > 1 else "it has exactly one instance")
             + scope
         )
-    parts += _describe_missing_nodes(roll)
+    parts += _describe_missing_nodes(listing)
     return f"{summary}, {'; '.join(parts)}." if parts else f"{summary}."
 
 
-def _describe_missing_nodes(roll: RoomsShown) -> list[str]:
+def _describe_missing_nodes(listing: RoomsShown) -> list[str]:
     """Describe the nodes whose rooms are missing from the response."""
     parts: list[str] = []
-    if roll.silent:
-        parts.append(f"{' '.join(roll.silent)} did not respond, so the list might be incomplete")
-    if roll.unasked:
-        their_rooms = "its rooms" if len(roll.unasked) == 1 else "their rooms"
-        node_names = joined([NodeId(name) for name in roll.unasked])
+    if listing.silent:
+        parts.append(f"{' '.join(listing.silent)} did not respond, so the list might be incomplete")
+    if listing.unasked:
+        their_rooms = "its rooms" if len(listing.unasked) == 1 else "their rooms"
+        node_names = joined([NodeId(name) for name in listing.unasked])
         parts.append(f"{node_names} could not be queried, so {their_rooms} are not listed")
-    if roll.removed:
-        was = "was" if len(roll.removed) == 1 else "were"
-        node_names = joined([NodeId(name) for name in roll.removed])
+    if listing.removed:
+        was = "was" if len(listing.removed) == 1 else "were"
+        node_names = joined([NodeId(name) for name in listing.removed])
         parts.append(f"{node_names} {was} removed from the ring and not queried")
     return parts
 
@@ -236,16 +245,16 @@ def _format_room_names(names: list[str]) -> str:
     return " ".join(names) if len(names) <= LISTED_ROOMS_MAX else f"{len(names):,} rooms"
 
 
-def rooms_text(said: RoomsReport) -> list[str]:
+def rooms_text(report: RoomsReport) -> list[str]:
     """Format the report as a summary line, a table of nodes and a table of rooms."""
-    lines = [said.sentence]
-    if not said.rooms and not any(node.rooms for node in said.nodes):
+    lines = [report.sentence]
+    if not report.rooms and not any(node.rooms for node in report.nodes):
         return lines
     head = [
         ["node", "rooms", "serving", "starting", "moving", "failed", "queued", "longest", "bytes"]
     ]
     lines += table(
-        head + [[node.node, *map(str, msgspec.structs.astuple(node)[1:])] for node in said.nodes]
+        head + [[node.node, *map(str, msgspec.structs.astuple(node)[1:])] for node in report.nodes]
     )
     lines.append("")
     rows = [["room", "node", "token", "keep", "state", "queue", "bytes"]]
@@ -259,12 +268,12 @@ def rooms_text(said: RoomsReport) -> list[str]:
             str(row.queue),
             str(row.bytes),
         ]
-        for row in said.rooms
+        for row in report.rooms
     ]
     lines += table(rows)
-    lines += [f"{row.room}: {printable(row.detail)}" for row in said.rooms if row.detail]
+    lines += [f"{row.room}: {printable(row.detail)}" for row in report.rooms if row.detail]
     lines.append(
-        f"registry digest {said.digest} (identical on all nodes that have the same room list)"
+        f"registry digest {report.digest} (identical on all nodes that have the same room list)"
     )
     return lines
 
@@ -291,17 +300,17 @@ class RoomReply(Struct, frozen=True):
     body: bytes
 
 
-def reply_json(said: RoomReply) -> str:
+def reply_json(reply: RoomReply) -> str:
     """Format a room's response as JSON. Scripts depend on the field names."""
-    body = _json_or_text(said.body)
+    body = _json_or_text(reply.body)
     return json.dumps(
         {
-            "room": said.room,
-            "act": said.act,
-            "status": said.status,
-            "node": said.node,
-            "token": _json_or_text(said.token.encode()) or None,
-            "reply" if said.act == "call" and said.status == 200 else "answer": body,
+            "room": reply.room,
+            "act": reply.act,
+            "status": reply.status,
+            "node": reply.node,
+            "token": _json_or_text(reply.token.encode()) or None,
+            "reply" if reply.act == "call" and reply.status == 200 else "answer": body,
         }
     )
 
@@ -313,19 +322,19 @@ def _json_or_text(body: bytes) -> object:
         return body.decode("utf-8", "backslashreplace")
 
 
-def reply_note(said: RoomReply) -> str:
+def reply_note(reply: RoomReply) -> str:
     """Return the line for standard error that reports the outcome and the node that ran the room."""
     try:
-        token = token_text(msgspec.json.decode(said.token, type=TokenShown))
+        token = token_text(msgspec.json.decode(reply.token, type=TokenShown))
     except UNDECODABLE:
         token = "none"
     outcome = {
-        "open": _describe_open_result(said),
+        "open": _describe_open_result(reply),
         "close": "was closed and its state was deleted",
         "cast": "was sent the message; a cast returns no result",
         "call": "replied",
-    }[said.act]
-    return f"{said.room} on {said.node} {outcome} (token {token})"
+    }[reply.act]
+    return f"{reply.room} on {reply.node} {outcome} (token {token})"
 
 
 def _describe_open_result(reply: RoomReply) -> str:

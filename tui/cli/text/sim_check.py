@@ -114,10 +114,14 @@ def trial_document(
     }
 
 
-def _violation_document(broken: Broken | None) -> dict[str, Any] | None:
-    if broken is None:
+def _violation_document(violation: Broken | None) -> dict[str, Any] | None:
+    if violation is None:
         return None
-    return {"judge": broken.judge, "sentence": broken.sentence, "at_s": broken.at_us / SECOND}
+    return {
+        "judge": violation.judge,
+        "sentence": violation.sentence,
+        "at_s": violation.at_us / SECOND,
+    }
 
 
 def failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:

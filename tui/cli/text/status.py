@@ -14,9 +14,9 @@ from tui.cli.text.observed_report import (
     backlog_lines,
     duplicate_lines,
     group_line,
-    limited,
     recovery_lines,
     ring_line,
+    truncate_lines,
 )
 from tui.cli.text.status_report import NodeStatus, RuleStatus, Status
 from tui.status.health.causes import CAUSES
@@ -36,15 +36,15 @@ DETAILS_MAX: Final = 3
 """
 
 
-def status_text(said: Status, width: int | None = None, summary: Sequence[str] = ()) -> list[str]:
+def status_text(report: Status, width: int | None = None, summary: Sequence[str] = ()) -> list[str]:
     """Format a status report as human-readable lines. If `width` is given, fit the lines into that
     many columns. The lines in `summary`, which come from `summary_lines`, replace the verdict.
     """
-    summary = summary or [said.verdict]
+    summary = summary or [report.verdict]
     lines = wrapped(summary, width)
-    if said.nodes:
-        lines += fitted_table(_node_rows(said), width)
-        lines += wrapped([*_notes(said), *_external_notes(said, " ".join(summary))], width)
+    if report.nodes:
+        lines += fitted_table(_node_rows(report), width)
+        lines += wrapped([*_notes(report), *_external_notes(report, " ".join(summary))], width)
     return lines
 
 
@@ -80,11 +80,13 @@ def _external_notes(report: Status, printed: str) -> list[str]:
     )
     count = report.named_process_count
     return [
-        *limited(list(map(ring_line, named_rings)), "ring", "ring"),
-        *limited(list(map(group_line, report.groups)), "group", "members"),
+        *truncate_lines(list(map(ring_line, named_rings)), "ring", "ring"),
+        *truncate_lines(list(map(group_line, report.groups)), "group", "members"),
         *([counted(count, "named process", "named processes")] if count else []),
-        *limited(duplicate_lines(report.named_processes), "duplicate", "status --json"),
-        *limited(list(backlog_lines(report.traffic, report.hint_unit)), "link", "status --json"),
+        *truncate_lines(duplicate_lines(report.named_processes), "duplicate", "status --json"),
+        *truncate_lines(
+            list(backlog_lines(report.traffic, report.hint_unit)), "link", "status --json"
+        ),
         *recovery_lines(report.recoveries),
         *(
             f"{reason.text}."
@@ -101,34 +103,34 @@ def _external_notes(report: Status, printed: str) -> list[str]:
     ]
 
 
-def _notes(said: Status) -> list[str]:
+def _notes(report: Status) -> list[str]:
     """Return the lines that follow the table of nodes."""
     lines: list[str] = []
-    if said.architecture not in (None, "masterless"):
-        lines.append(f"architecture {said.architecture}")
-    if said.ring is not None:
-        ring = said.ring
+    if report.architecture not in (None, "masterless"):
+        lines.append(f"architecture {report.architecture}")
+    if report.ring is not None:
+        ring = report.ring
         slots = f" of {ring.slots // ring.partitions} slots" if ring.slots else ""
         lines.append(
             f"ring {ring.digest}: {ring.partitions} partitions{slots}, {counted(ring.n, 'owner')} each"
         )
-    lines += [f"{node.name}: {node.refusal}." for node in said.nodes if node.refusal]
-    lines += [f"{reason.text}." for reason in said.reasons if reason.subcode in CAUSES]
-    if any(node.other_secret for node in said.nodes):
+    lines += [f"{node.name}: {node.refusal}." for node in report.nodes if node.refusal]
+    lines += [f"{reason.text}." for reason in report.reasons if reason.subcode in CAUSES]
+    if any(node.other_secret for node in report.nodes):
         lines.append(
             "The secret is in the file given by `--secret-file`. A node reloads the file "
             "when it changes."
         )
-    if said.architecture == "masterless":
-        lines += _recovery_advice(said)
-    if said.architecture is not None and len(said.nodes) == 1 and not said.fine:
+    if report.architecture == "masterless":
+        lines += _recovery_advice(report)
+    if report.architecture is not None and len(report.nodes) == 1 and not report.fine:
         lines.append(
-            f"If {said.nodes[0].name} should have joined other nodes, check --join, "
+            f"If {report.nodes[0].name} should have joined other nodes, check --join, "
             "and that their gossip ports are open for both TCP and UDP."
         )
     lines += [
         f"active faults on {node.name}: {'; '.join(node.faults)}"
-        for node in said.nodes
+        for node in report.nodes
         if node.faults
     ]
     return lines
@@ -239,15 +241,15 @@ def _format_master(rule: RuleStatus | None) -> str:
     return f"{rule.master}{term}" if rule.master else "none"
 
 
-def diagnosis_key(said: Status) -> object:
+def diagnosis_key(report: Status) -> object:
     """Return a value that `--watch` compares to detect a changed diagnosis. The value omits elapsed
     times and counters, which change constantly.
     """
-    listed = (*said.reasons, *said.notices)
+    listed = (*report.reasons, *report.notices)
     diagnoses = [
         (r.word, r.subcode, r.nodes, r.must_start, NUMBERS.sub("N", r.next_step)) for r in listed
     ]
-    return diagnoses, said.agree, said.fine, [(node.name, node.state) for node in said.nodes]
+    return diagnoses, report.agree, report.fine, [(node.name, node.state) for node in report.nodes]
 
 
 class StatusWatch:
@@ -257,15 +259,19 @@ class StatusWatch:
         self._last: object = None
         self._blocks = 0
 
-    def has_changed(self, said: Status) -> bool:
-        before, self._last = self._last, diagnosis_key(said)
+    def has_changed(self, report: Status) -> bool:
+        before, self._last = self._last, diagnosis_key(report)
         return self._last != before
 
     def block(
-        self, said: Status, now: int, width: int | None = None, summary: Sequence[str] = ()
+        self, report: Status, now: int, width: int | None = None, summary: Sequence[str] = ()
     ) -> list[str]:
         self._blocks += 1
-        return [*([""] if self._blocks > 1 else []), clock(now), *status_text(said, width, summary)]
+        return [
+            *([""] if self._blocks > 1 else []),
+            clock(now),
+            *status_text(report, width, summary),
+        ]
 
 
 def _format_peer_views(node: NodeStatus) -> str:

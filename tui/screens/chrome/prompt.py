@@ -17,7 +17,7 @@ _HINTS: Final = {"/": "enter applies the filter, esc clears it", ":": "tab compl
 def paint_typing(frame: Frame, line: TypedLine, scene: Scene) -> None:
     """Draw the line and its completions over a finished screen."""
     paint_input(frame, line)
-    if frame.height >= 8 and line.offered:
+    if frame.height >= 8 and line.completions:
         _paint_completions(frame, line, scene, frame.height - 2)
 
 
@@ -48,16 +48,19 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
 def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> None:
     """Draw the last word of as many completions as fit, including the selected one."""
     frame.text(0, y, " " * frame.width, bg=_BG)
-    words = [text.rpartition(" ")[2] for text in line.offered]
+    words = [text.rpartition(" ")[2] for text in line.completions]
     first = 0
-    while line.place > first and _span(words[first : line.place + 1]) > frame.width - 6:
+    while (
+        line.completion_index > first
+        and _span(words[first : line.completion_index + 1]) > frame.width - 6
+    ):
         first += 1
     x = 1 if first == 0 else frame.text(1, y, "… ", "muted", bg=_BG)
     for place, word in enumerate(words[first:], start=first):
         if x + text_width(word) > frame.width - 4:
             frame.text(x, y, "…", "muted", bg=_BG)
             return
-        selected = place == line.place
+        selected = place == line.completion_index
         if selected:
             frame.text(x - 1, y, SETS[scene.glyphs].here, "notice", bg=_BG, bold=True)
         x = frame.text(x, y, word, "title" if selected else "muted", bg=_BG, bold=selected) + 2

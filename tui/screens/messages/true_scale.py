@@ -385,7 +385,7 @@ def _slope(
     if slope.received is None:
         start, end = start, _part(start, end, turned=picture.turned)
         every = max(3.0, every)
-    dots.line(start, end, ink_index(Ink(role)), rank=rank, every=every)
+    dots.line(start, end, ink_index(Ink(role)), rank=rank, spacing=every)
     if not slope.lost:
         return []
     x, y = int(end[0]) // DOTS_X, int(end[1]) // DOTS_Y + picture.top

@@ -51,7 +51,7 @@ def test_chrome_matches_golden_file(size: tuple[int, int]) -> None:
 @pytest.mark.parametrize("size", [(1, 1), (3, 3), (12, 4), (40, 12), (80, 29), (80, 30), *SIZES])
 def test_the_frame_leaves_the_body_empty(size: tuple[int, int]) -> None:
     box = body_box(*size)
-    for fields in ({}, {"notice": "x" * 300}, {"typing": TypedLine(":", offered=("a", "b"))}):
+    for fields in ({}, {"notice": "x" * 300}, {"typing": TypedLine(":", completions=("a", "b"))}):
         frame = chrome(size, filter="n3", **fields)
         assert not any(frame.lines()[box.y : box.bottom]) or size[1] < 4
 

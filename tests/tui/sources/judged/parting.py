@@ -55,6 +55,6 @@ class Parting:
 
 
 def agreed(scene: Scene) -> tuple[str, str]:
-    """The claim that live nodes agree: its mark and its figure."""
+    """Return the symbol and the value of the displayed claim that all live nodes agree."""
     claim = claims(scene)[0]
     return claim.mark, claim.figure

@@ -60,7 +60,7 @@ class Scripted:
         return Poll(at, every_us, rows, {}, TELLING, (), unsettled, elects, measures)
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing, because this adapter has no connections."""
 
 
 def open_engine(_scheme: str, rest: str, _hear: object) -> Scripted:
@@ -78,9 +78,11 @@ def engine(monkeypatch: pytest.MonkeyPatch) -> None:
 async def test_dead_seed_is_reported_and_fallback_addresses_are_tried() -> None:
     named = ForeignSource("scripted://dead")
     assert await named.look() == []
-    options = DashboardOptions(stage="waiting for scripted://dead…", trouble=lambda: named.trouble)
+    options = DashboardOptions(
+        waiting_message="waiting for scripted://dead…", connection_error=lambda: named.trouble
+    )
     assert startup_progress(options, ClusterView()).startswith(named.trouble)
-    source = ForeignSource("scripted://dead", also=("dead", "alive"))
+    source = ForeignSource("scripted://dead", fallback_addresses=("dead", "alive"))
     assert fold(ClusterView(), await source.look()).nodes.keys() == {A, B, C}
 
 
@@ -111,7 +113,7 @@ async def test_one_shot_poll_waits_for_a_late_election_or_measurement(
 ) -> None:
     monkeypatch.setattr(foreign, "AGAIN_S", 0.0)
     for most in ("ELECTION_S", "MEASURES_S"):
-        monkeypatch.setattr(foreign, most, 60.0)  # a busy machine changes nothing
+        monkeypatch.setattr(foreign, most, 60.0)  # Long enough for a busy machine.
     _, at_once, _ = await poll_once(f"scripted://alive,{what}", 0.0)
     view, _, _ = await poll_once(f"scripted://alive,{what}", 1e-9)
     assert at_once

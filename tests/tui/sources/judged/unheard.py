@@ -38,7 +38,7 @@ class Watch:
         lost: MemberState = MemberState.ALIVE,
         filling: tuple[int, ...] = (),
     ) -> Watch:
-        """Poll for `seconds`. The nodes in `heard` respond, and the first one copies `filling`."""
+        """Poll for `seconds`. The nodes in `heard` respond, and the first is receiving `filling`."""
         for _ in range(int(seconds * 4)):
             self.at += 250_000
             rows = {
@@ -71,11 +71,11 @@ class Watch:
 
     @property
     def fine(self) -> bool:
-        """What `status` would exit with."""
+        """Return the exit status that `status` would have."""
         return status(self.view, self.at).fine
 
     def word(self, name: NodeId) -> str:
-        """A member's state as `status` says it."""
+        """Return a member's state as `status` reports it."""
         return next(n.state for n in status(self.view, self.at).nodes if n.name == name)
 
 

@@ -223,7 +223,7 @@ def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
     seen, now = real_view()
     scene_of = Scene(seen, now, own=True)
     inspector = KeyInspector(lambda: None)
-    inspector.follow(scene_of, looking=False)
+    inspector.follow(scene_of, tab_open=False)
     inspector.open_prompt()
     first, *others = inspector.seen.offered
     assert first == "room:7/a1"
@@ -240,7 +240,7 @@ def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
 def test_tab_shows_the_followed_key_and_lists_recent_keys_without_a_prompt() -> None:
     live = Scene(*real_view(), live=False)
     inspector = KeyInspector(lambda: None)
-    inspector.follow(live, looking=True)
+    inspector.follow(live, tab_open=True)
     assert inspector.seen.key == "room:7/a1"
     assert inspector.seen.key in inspector.seen.offered
     assert not inspector.typing
