@@ -9,7 +9,7 @@ from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.snapshot import FollowedMaster, RingTable
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
-from tui.engines.redis.health import without_link
+from tui.engines.redis.health.replicas import without_link
 from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
     BACKLOG,

@@ -1,0 +1,1 @@
+"""Health checks for an etcd cluster. `checker` runs all of them."""

@@ -1,0 +1,109 @@
+"""Diagnoses etcd's alarms and status errors, and databases that are close to their quota."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.findings import Finding
+from tui.engines.etcd.client import EtcdMember
+from tui.engines.etcd.health.poll_result import PollResult
+from tui.engines.findings import (
+    CandidateFinding,
+)
+from tui.view.format import joined, size
+
+NEARLY_FULL: Final = 0.95
+
+
+def check_alarms(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report alarms, which stay active until an operator disarms them."""
+    raised = {alarm for member in case.answers.values() for alarm in member.status.alarms}
+    disarm = f"`{case.etcdctl} alarm disarm`"
+    kinds = {alarm.kind for alarm in raised}
+    for kind in sorted(kinds, key=lambda kind: (kind not in ("CORRUPT", "NOSPACE"), kind)):
+        ids = [a.member for a in raised if a.kind == kind and a.member in case.names]
+        names = case.named(ids)
+        impact = f"All writes are rejected ({kind})"
+        if kind == "NOSPACE":
+            subcode, cause, step = _space(case, ids or [*case.answers], disarm)
+        elif kind == "CORRUPT" and names:
+            subcode, cause = "corrupt", f"the data on {joined(names)} differs from its peers'"
+            step = f"replace {joined(names)}, and then run {disarm}"
+        elif kind == "CORRUPT":
+            subcode, cause = "corrupt-unknown-member", "etcd found that the members' data differs"
+            step = f"find the damaged member with `{case.etcdctl} endpoint hashkv --cluster`"
+        else:
+            impact = f"Writes might be rejected (alarm {kind})"
+            subcode, cause = "alarm", f"raised by {joined(names)}" if names else ""
+            step = f"check the members' logs, and then run {disarm}"
+        yield CandidateFinding(
+            Finding("writes-refused", impact, cause, tuple(names), next_step=step, subcode=subcode)
+        )
+
+
+def check_errors(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report the errors in a member's status that no other check recognizes."""
+    for id_, member in case.answers.items():
+        if errors := member.status.other_errors:
+            name = case.names[id_]
+            finding = Finding(
+                "writes-refused", f"{name} reports an error", errors[0][:120], (name,),
+                next_step="check its log", subcode="status-error",
+            )  # fmt: skip
+            yield CandidateFinding(finding)
+
+
+def _fullness(member: EtcdMember) -> float:
+    return member.status.db_size / member.quota if member.quota else 0.0
+
+
+def _space(case: PollResult, ids: Sequence[int], disarm: str) -> tuple[str, str, str]:
+    """Diagnose etcd's NOSPACE alarm, and return a reason code, the cause and the recommended
+    action. The alarm stays active even after space is freed.
+    """
+    fullest = max(
+        (case.answers[id_] for id_ in ids if id_ in case.answers), key=_fullness, default=None
+    )
+    if fullest is None or not fullest.quota:
+        return "full", "a database is full", f"compact, defragment, {disarm}"
+    name, usage = case.names[fullest.id], size(fullest.status.db_size)
+    if _fullness(fullest) < NEARLY_FULL:
+        return (
+            "alarm-still-set",
+            f"{name}'s database is below its quota again ({usage})",
+            f"run {disarm}",
+        )
+    remedy, step = _space_remedy(fullest)
+    # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
+    step = f"{step}, {disarm}" if remedy == "defragment" else f"{step}; then run {disarm}"
+    return f"full-{remedy}", f"{name}'s database is full ({usage})", step
+
+
+def _space_remedy(member: EtcdMember) -> tuple[str, str]:
+    """Recommend how to free space in a member's full database. Return a reason code and the text of
+    the advice.
+    """
+    if member.status.db_size_in_use < NEARLY_FULL * member.quota:
+        return "defragment", "compact, defragment"
+    if member.compacted:
+        return "raise-quota", "raise --quota-backend-bytes, or delete keys"
+    return "compact", "compact, defragment, or raise --quota-backend-bytes"
+
+
+def check_quota(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report a database that is close to its quota."""
+    fullest = max(case.answers.values(), key=_fullness)
+    if _fullness(fullest) >= NEARLY_FULL and not fullest.status.alarms:
+        name, status = case.names[fullest.id], fullest.status
+        usage = f"{name} stores {size(status.db_size)} of {size(fullest.quota)}"
+        level = "nearly-full"
+        impact = "Writes will soon be rejected"
+        if status.db_size >= fullest.quota:  # The next write raises the alarm.
+            level = "at-quota"
+            impact = "All writes after the next one will be rejected"
+        remedy, step = _space_remedy(fullest)
+        subcode = f"{level}-{remedy}"
+        yield CandidateFinding(
+            Finding("space-short", impact, usage, (name,), next_step=step, subcode=subcode)
+        )

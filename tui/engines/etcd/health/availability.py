@@ -1,0 +1,195 @@
+"""Detects etcd members that fail or delay requests, or that their peers can't reach."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from tui.engines.checks import lost_quorum_finding
+from tui.engines.etcd.client import SETTLES_US, SLOW_S
+from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
+from tui.engines.findings import (
+    CandidateFinding,
+)
+from tui.view.format import duration, joined
+
+SLOW_US: Final = 3_000_000
+"""How long reads must be slow before that is reported."""
+NEVER_US: Final = 2**60
+"""A duration that is never reached. It marks a condition that only causes another poll."""
+BANDS_S: Final = (5, 2, 1, SLOW_S)
+"""Read latency is reported in these bands, so that the message doesn't change with each read."""
+
+
+REFUSED_ALL: Final = "All writes and linearizable reads fail"
+
+
+def check_quorum(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report that the cluster has lost its quorum or has no leader."""
+    names = tuple(case.named(case.away))
+    down = case.named(case.away.intersection(case.voters))
+    if finding := lost_quorum_finding(REFUSED_ALL, len(case.voters), down):
+        step, must_start = case.to_start()
+        finding = replace(
+            finding, cause=finding.cause if step else f"{finding.cause}; {case.gone}", nodes=names,
+            must_start=must_start, next_step=step, short_step=case.to_start(with_addresses=False)[0],
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+    elif not case.leader:
+        short = case.gone or "all members are up"
+        cause = f"{short}, and no leader has been elected yet"
+        finding = Finding(
+            "queries-refused", REFUSED_ALL, cause, names, short_cause=short, subcode="no-leader"
+        )
+        yield CandidateFinding(finding, ELECTION_US, passes=True)
+
+
+def check_links(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members that respond but that their peers can't connect to.
+
+    Replication continues over the member's outgoing connections, but a snapshot needs a new
+    incoming connection.
+    """
+    responding = case.answers.keys() - case.cut
+    for id_ in responding:
+        lost = [other for other in responding - {id_} if case.connects(other, id_) is False]
+        near = [other for other in lost if case.linked(id_, other)]
+        name = case.names[id_]
+        if near:
+            impact = f"{joined(case.named(near))} cannot connect to {name}"
+            check = f"check {name}'s --listen-peer-urls and firewalls"
+            finding = Finding(
+                "links-missing", impact, "", (name,),
+                next_step=f"{check}; {name} might be unable to rejoin after a restart", short_step=check,
+                subcode="no-inbound-link",
+            )  # fmt: skip
+            yield CandidateFinding(finding, SETTLES_US)
+        for other in lost:
+            if other not in near and id_ < other:
+                names = tuple(case.named((id_, other)))
+                finding = Finding(
+                    "links-missing", f"{joined(names)} are not connected", "", names,
+                    next_step="check the firewalls between them", subcode="no-link",
+                )  # fmt: skip
+                yield CandidateFinding(finding, SETTLES_US)
+
+
+def check_hung(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report hung members. All requests hang if the leader or too many members are affected."""
+    if not case.hung:
+        return
+    names = case.named(case.hung)
+    left = set(case.voters) - case.away - case.hung
+    one = len(names) == 1
+    cause = (
+        f"{joined(names)} {'accepts' if one else 'accept'} connections but "
+        f"{'does' if one else 'do'} not respond"
+    )
+    step = f"resume {'it' if one else 'them'} with kill -CONT"
+    if len(left) >= case.majority and case.leader not in case.hung:
+        rest = case.named(case.answers)
+        impact = f"Requests to {joined(names)} hang"
+        short = f"{'it is' if one else 'they are'} paused or hung"
+        cause = f"{short}; {joined(rest)} still {'responds' if len(rest) == 1 else 'respond'}"
+        due = f"{joined(names)} will respond again once resumed (kill -CONT) or restarted"
+        finding = Finding(
+            "member-away",
+            impact,
+            cause,
+            tuple(names),
+            outlook=due,
+            next_step=step,
+            short_cause=short,
+            subcode="member-hung",
+        )
+        yield CandidateFinding(finding, SETTLES_US, passes=True)
+    # Otherwise, `check_quorum` reports the outage.
+    elif len(set(case.voters) - case.away) >= case.majority:
+        impact = "All writes and linearizable reads hang"
+        finding = Finding(
+            "queries-refused", impact, cause, tuple(names), next_step=step, subcode="majority-hung"
+        )
+        if len(left) >= case.majority:
+            short = f"the leader {joined(names)} is paused or hung"
+            finding = replace(
+                finding,
+                cause=f"{short}; the other members are electing a new leader",
+                short_cause=short,
+                outlook="The other members will elect a new leader within seconds",
+                next_step="",
+                subcode="leader-hung",
+            )
+        yield CandidateFinding(finding, ELECTION_US, passes=True)
+
+
+def check_latency(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members on which linearizable reads are slow although there is a quorum."""
+    slowness = {id_: m.slowness(case.at) for id_, m in case.answers.items() if m.status.leader}
+    slow = {id_: longest for id_, (lasts, longest) in slowness.items() if lasts}
+    if not case.leader or not slow:
+        return
+    names = tuple(case.named(slow))
+    over = next((band for band in BANDS_S if max(slow.values()) >= band * 1e6), SLOW_S)
+    where = f" on {joined(names)}" if len(slow) < len(case.answers) else ""
+    impact = f"Writes and linearizable reads are slow{where}"
+    short = f"they take over {over:g} s"
+    cause = f"{short} because of slow hosts, disks or network"
+    lasts = max(lasts for lasts, _ in slowness.values())
+    finding = Finding(
+        "answers-slow", impact, cause, names, since=case.at - lasts,
+        next_step="check their load", short_cause=short, subcode="slow-reads",
+    )  # fmt: skip
+    yield CandidateFinding(finding, 0 if lasts >= SLOW_US else NEVER_US)
+
+
+def check_disks(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members with slow disks. Reads can stay fast, because they don't wait for the disk."""
+    slow = {
+        id_: latency_us
+        for id_, member in case.answers.items()
+        if (latency_us := next((disk.slow_us for disk in member.disks if disk.slow_us), 0))
+    }
+    if not slow:
+        return
+    names = tuple(case.named(slow))
+    fast_voters = set(case.voters) - case.away - slow.keys()
+    affects_all = case.leader in slow or len(fast_voters) < case.majority
+    impact = "Writes are slow" if affects_all else f"Writes through {join_with_or(names)} are slow"
+    short = f"{joined(names)} {'has a slow disk' if len(names) == 1 else 'have slow disks'}"
+    rounded_us = int(float(f"{max(slow.values()):.1g}"))
+    finding = Finding(
+        "answers-slow", impact, f"{short} (about {duration(rounded_us)} per sync)", names,
+        next_step="reduce other disk load, or use faster disks", short_cause=short, subcode="slow-disk",
+    )  # fmt: skip
+    yield CandidateFinding(finding)
+
+
+def check_blocked(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members on which authenticated requests time out.
+
+    A member accepts a token only after it has applied the log entry that created the token.
+    """
+    if names := tuple(case.named(case.blocked)):
+        finding = Finding(
+            "queries-refused", f"Authenticated requests to {joined(names)} time out",
+            "the log is applied too slowly there", names,
+            next_step="check the disk and the network", subcode="token-pending",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+
+
+def check_cut_off(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members that respond but can't reach the leader that their peers follow."""
+    for id_, member in case.answers.items():
+        if case.leader and not member.status.leader:
+            name = case.names[id_]
+            impact = f"{name} rejects all writes and linearizable reads"
+            short = "it cannot reach a quorum"
+            cause = f"{short}, and the other members follow {case.names[case.leader]}"
+            finding = Finding(
+                "queries-refused", impact, cause, (name,), short_cause=short, subcode="cut-off"
+            )
+            yield CandidateFinding(finding, ELECTION_US)

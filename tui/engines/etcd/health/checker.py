@@ -1,0 +1,178 @@
+"""Health checks for an etcd cluster, which decide whether clients are served and explain why not.
+
+`EtcdHealthChecker` takes the responses of one poll and returns findings, most severe first. A condition
+that a healthy cluster also shows briefly, such as an election, is reported only if it persists.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from tui.engines.checks import check_versions
+from tui.engines.etcd.client import SETTLES_US
+from tui.engines.etcd.health.alarms import check_alarms, check_errors, check_quota
+from tui.engines.etcd.health.availability import (
+    NEVER_US,
+    check_blocked,
+    check_cut_off,
+    check_disks,
+    check_hung,
+    check_latency,
+    check_links,
+    check_quorum,
+)
+from tui.engines.etcd.health.membership import (
+    check_cluster_ids,
+    check_learners,
+    check_mismatched,
+    check_missing,
+)
+from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
+from tui.engines.findings import (
+    CandidateFinding,
+    FindingTracker,
+    mark_clients_served,
+)
+from tui.view.format import duration, joined
+
+NEWS_US: Final = 15_000_000
+"""How long a leader change is reported."""
+LATE_US: Final = 5_000_000
+"""A member is behind if it hasn't applied entries that were committed this long ago."""
+PAIR: Final = 2
+"""A cluster of this size can't tolerate any failure, just like a single member."""
+
+
+RISKS: Final = ("copies-missing", "no-spare", "links-missing")
+"""Codes of the findings that don't affect clients yet."""
+
+
+class EtcdHealthChecker:
+    """The health checks for an etcd cluster. The checker compares successive polls to see which
+    problems persist.
+    """
+
+    def __init__(self) -> None:
+        self._lasting = FindingTracker()
+        self._last_leader: tuple[int, int, int] = (0, 0, 0)
+        """The last leader, its term, and the time at which it was last seen."""
+        self._change: Finding | None = None
+        self._committed: deque[tuple[int, int]] = deque(maxlen=64)
+        """Recent (time, commit index) pairs of the leader."""
+
+    def check(self, case: PollResult) -> tuple[tuple[Finding, ...], bool]:
+        """Run the health checks on one poll, and return the problems found and a flag. The flag is
+        true if another problem is still too recent to report.
+        """
+        self._track_leader(case)
+        checks = (
+            check_quorum, check_hung, check_alarms, check_errors, check_cluster_ids,
+            check_mismatched, check_cut_off, check_blocked, check_disks, check_latency,
+            self._check_lag, self._check_tolerance, check_links, check_missing, check_quota,
+            _check_versions, check_learners,
+        )  # fmt: skip
+        candidates = [item for check in checks for item in check(case)]
+        findings, unsettled = self._lasting.update(candidates, case.at)
+        findings = mark_clients_served(
+            findings, [item for item in candidates if item.lasts_us < NEVER_US], RISKS
+        )
+        change = self._recent_change(case.at)
+        if change is not None and not any(item.subcode == "leader-replaced" for item in findings):
+            findings = (*findings, change)
+        return findings, unsettled
+
+    def _track_leader(self, case: PollResult) -> None:
+        """Track the leader, and record each leader change with the time that it took."""
+        leader = case.leader
+        if not leader:
+            return
+        term = max(member.status.raft_term for member in case.answers.values())
+        old, old_term, seen = self._last_leader
+        if old and (old, old_term) != (leader, term):
+            name = case.names[leader]
+            without = f"after at most {duration(case.at - seen)} without one"
+            impact = f"{name} is leader{' again' if old == leader else ''}, {without}"
+            self._change = Finding(
+                "leader-changed",
+                impact,
+                "",
+                (name,),
+                case.at,
+                alarm=False,
+                subcode="reelected" if old == leader else "new-leader",
+            )
+        own = case.answers.get(leader)
+        last = seen if (old, leader in case.hung) == (leader, True) else case.at
+        self._last_leader = leader, term, own.responded_at if own is not None else last
+        if own is not None:
+            self._committed.append((case.at, own.status.raft_index))
+
+    def _recent_change(self, at: int) -> Finding | None:
+        """Return the last leader change, if it is recent."""
+        change = self._change
+        return change if change is not None and at - change.since < NEWS_US else None
+
+    def _check_tolerance(self, case: PollResult) -> Iterator[CandidateFinding]:
+        """Report that the cluster serves clients but wouldn't survive another failure."""
+        needed, available = case.needed(), set(case.voters) - case.away - case.cut
+        if not case.leader or not needed:
+            return
+        gone = set(case.voters) - available
+        lasts = ELECTION_US if case.cut else 0
+        if len(needed) < len(available):
+            names = case.named(needed)
+            impact = f"A failure of {join_with_or(names)} would stop all writes"
+            cause = "too few of the other members are connected to each other"
+            finding = Finding("no-spare", impact, cause, tuple(names), subcode="depends-on-member")
+            yield CandidateFinding(finding, SETTLES_US)
+        elif gone:
+            impact = "One more failure would stop all writes"
+            names = tuple(case.named(case.away | case.cut))
+            finding = Finding("no-spare", impact, case.gone, names, subcode="member-down")
+            if case.away <= case.hung and not case.cut:  # `check_hung` reports the cause.
+                finding = replace(finding, cause="", subcode="member-hung")
+            elif change := self._recent_change(case.at):
+                cause = f"{case.gone}; {change.impact}"
+                finding = replace(
+                    finding, cause=cause, short_cause=case.gone, subcode="leader-replaced"
+                )
+            yield CandidateFinding(finding, lasts)
+        elif len(case.voters) == PAIR and not case.hung:
+            finding = Finding(
+                "no-spare", "One failure would stop all writes", f"there are only {PAIR} members",
+                alarm=False, next_step="add a third member", subcode="two-members",
+            )  # fmt: skip
+            yield CandidateFinding(finding)
+
+    def _check_lag(self, case: PollResult) -> Iterator[CandidateFinding]:
+        """Report members that lag behind in applying the Raft log.
+
+        Each member is compared with an earlier commit index, because the current index changes too
+        fast.
+        """
+        before = [index for at, index in self._committed if at <= case.at - LATE_US]
+        applied = {
+            id_: member.status.raft_applied_index
+            for id_, member in case.answers.items()
+            if member.status.leader
+        }
+        late = [id_ for id_, index in applied.items() if before and index < before[-1]]
+        if late and case.leader in applied:
+            names, shortfall = (
+                case.named(late),
+                applied[case.leader] - min(applied[id_] for id_ in late),
+            )
+            impact = f"{joined(names)} {'is' if len(late) == 1 else 'are'} {shortfall:,} entr{'y' if shortfall == 1 else 'ies'} behind"
+            cause = f"entries committed {duration(LATE_US)} ago are not applied there yet"
+            finding = Finding("copies-missing", impact, cause, tuple(names), subcode="log-behind")
+            yield CandidateFinding(finding, SETTLES_US)
+
+
+def _check_versions(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members that run different versions."""
+    return check_versions({case.names[id_]: m.status.version for id_, m in case.answers.items()})

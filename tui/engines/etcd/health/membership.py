@@ -1,0 +1,97 @@
+"""Detects etcd members that belong to another cluster, are unknown or have never started."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tui.engines.etcd.client import SETTLES_US, EtcdMember
+from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
+from tui.engines.findings import (
+    CandidateFinding,
+    unknown_address_finding,
+)
+from tui.view.format import joined
+
+
+def check_mismatched(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members that their peers reject because the members were started as part of a new
+    cluster.
+    """
+    for name in case.named(case.mismatched):
+        finding = Finding(
+            "member-away", f"{name} cannot join the cluster", "it has a different cluster ID", (name,),
+            next_step="remove it, add it again, and start it empty with --initial-cluster-state existing",
+            short_step="replace the member", subcode="cluster-id-mismatch",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+
+
+def check_cluster_ids(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report members that belong to a different cluster. Clients then get different data from
+    different members.
+
+    This happens if one member is restored from a snapshot or started with `--force-new-cluster`
+    while its peers keep running.
+    """
+    here = [m for m in case.answers.values() if case.leader in {item.id for item in m.members}]
+    own = [m for m in case.answers.values() if case.leader and m.status.leader and m.members]
+    outsiders = [*case.foreign, *(m for m in own if m not in here)]
+    names = {m: _own_name(m) for m in (*here, *outsiders)}
+    if len({*names.values()}) < len(names):
+        names = {m: NodeId(m.address) for m in names}
+    led = sorted(names[m] for m in outsiders if m.status.leader)
+    idle = sorted(names[m] for m in outsiders if not m.status.leader)
+    rest = sorted(names[m] for m in here) or case.named(case.answers)
+    if led and here:
+        has = "has" if len(led) == 1 else "have"
+        impact = f"{joined(led)} {has} different data from {joined(rest)} (two clusters)"
+        finding = Finding(
+            "data-diverges", impact, "", (*led, *rest), short_step="keep one cluster",
+            next_step="keep one cluster, and add the other cluster's members to it", subcode="two-clusters",
+        )  # fmt: skip
+        # Some members might not know a newly added member yet.
+        yield CandidateFinding(finding, 0 if case.foreign else ELECTION_US)
+    if idle:
+        verb = "rejects" if len(idle) == 1 else "reject"
+        impact = f"{joined(idle)} {verb} all writes and linearizable reads"
+        cause = (
+            f"{'it belongs' if len(idle) == 1 else 'they belong'} to a different cluster from "
+            f"{joined(rest)}"
+        )
+        finding = Finding("queries-refused", impact, cause, (*idle, *rest), subcode="other-cluster")
+        yield CandidateFinding(finding, ELECTION_US)
+
+
+def _own_name(member: EtcdMember) -> NodeId:
+    """Return the name that a member reports for itself."""
+    name = next((item.name for item in member.members if item.id == member.id), "")
+    return NodeId(name or member.address)
+
+
+def check_missing(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report addresses that the user listed but that don't respond or match any known member."""
+    if not case.missing:
+        return
+    cause = short = ""
+    if len(case.listed) == 1:
+        (name,) = case.named(case.listed)
+        short = f"{name} knows no other members"
+        cause = f"{short}, so it is a single-member cluster"
+    yield CandidateFinding(
+        replace(unknown_address_finding("etcd member", case.missing, cause), short_cause=short),
+        SETTLES_US,
+    )
+
+
+def check_learners(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report learners that were added but never started. Another check covers voters."""
+    for id_, member in case.listed.items():
+        if member.learner and not member.name:
+            impact = f"{case.names[id_]} was added but has not started"
+            yield CandidateFinding(
+                Finding("not-started", impact, "", alarm=False, subcode="learner")
+            )

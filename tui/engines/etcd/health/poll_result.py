@@ -1,0 +1,166 @@
+"""The combined responses of one poll of an etcd cluster: its leader, quorum and connections."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+from urllib.parse import urlsplit
+
+from cluster.membership.members import Address, NodeId
+from tui.engines.checks import quorum_of
+from tui.engines.etcd.client import EtcdMember
+from tui.engines.etcd.replies import Member
+from tui.view.format import joined
+
+ELECTION_US: Final = 3_000_000
+"""An election that takes longer than this is reported."""
+
+
+class PollResult(NamedTuple):
+    """The results of one poll of all members."""
+
+    answers: Mapping[int, EtcdMember]
+    """The members that responded, by ID."""
+    listed: Mapping[int, Member]
+    names: Mapping[int, NodeId]
+    away: frozenset[int]
+    """Members that don't respond and aren't connected to any member that does."""
+    at: int
+    hung: frozenset[int] = frozenset()
+    """Members that accept connections but don't respond, whether or not their peers have noticed.
+    """
+    foreign: tuple[EtcdMember, ...] = ()
+    """Servers that respond but belong to another cluster."""
+    replaced: frozenset[int] = frozenset()
+    """Members whose address is now used by a server of another cluster."""
+    missing: tuple[Address, ...] = ()
+    """Specified addresses at which no server responds and no member is known."""
+    waiting: frozenset[int] = frozenset()
+    """The hung members that have started and are waiting for a quorum. Their peers are connected to
+    them.
+    """
+    mismatched: frozenset[int] = frozenset()
+    """The replaced members that serve no clients, because they were started with a different
+    cluster ID and can't find a quorum.
+    """
+    blocked: frozenset[int] = frozenset()
+    """Members that are running and have a leader, but don't complete authenticated requests."""
+    etcdctl: str = "etcdctl"
+    """The command that reaches this cluster, for use in advice."""
+
+    def named(self, ids: Iterable[int]) -> list[NodeId]:
+        return sorted(self.names[id_] for id_ in ids)
+
+    @property
+    def voters(self) -> list[int]:
+        return [id_ for id_, member in self.listed.items() if not member.learner]
+
+    @property
+    def majority(self) -> int:
+        return quorum_of(len(self.voters))
+
+    @property
+    def cut(self) -> frozenset[int]:
+        """Members that respond but know no leader, although other members follow one."""
+        responding = self.answers.items()
+        return frozenset(id_ for id_, m in responding if self.leader and not m.status.leader)
+
+    def connects(self, one: int, other: int) -> bool | None:
+        """Return whether member `one` is connected to `other`, or None if `one` doesn't report
+        that.
+        """
+        member = self.answers.get(one)
+        peers = member.metrics.peers if member is not None else None
+        return other in peers if peers is not None else None
+
+    def linked(self, one: int, other: int) -> bool:
+        """Return whether two members can communicate. One connection suffices, because it carries
+        both directions.
+        """
+        directions = {self.connects(one, other), self.connects(other, one)}
+        return True in directions or (directions == {None} and self.away.isdisjoint({one, other}))
+
+    def needed(self) -> list[int]:
+        """Return the voting members that the cluster can't afford to lose. If any one of them
+        failed, no remaining member could reach a quorum.
+        """
+        available = set(self.voters) - self.away - self.cut
+
+        def elects(rest: set[int]) -> bool:
+            reached = (sum(self.linked(one, other) for other in rest - {one}) for one in rest)
+            return any(1 + count >= self.majority for count in reached)
+
+        return (
+            [id_ for id_ in available if not elects(available - {id_})] if elects(available) else []
+        )
+
+    @property
+    def leader(self) -> int:
+        """The leader of the latest term, or 0 if there is none or it is unreachable."""
+        responding = [m.status for m in self.answers.values() if m.status.leader]
+        known = [status for status in responding if status.leader in self.listed]
+        latest = max(known, key=lambda status: status.raft_term, default=None)
+        return latest.leader if latest is not None and latest.leader not in self.away else 0
+
+    @property
+    def gone(self) -> str:
+        """A description of the unavailable members, such as "n2 is down and n3 is partitioned"."""
+        new = [id_ for id_ in self.away if not self.listed[id_].name]
+        old = [id_ for id_ in self.away if id_ not in {*new, *self.hung, *self.replaced}]
+        parts = [
+            f"{joined(self.named(ids))} {'is' if len(ids) == 1 else 'are'} {state}"
+            for ids, state in (
+                (old, "down"),
+                (self.hung - self.waiting, "paused or hung"),
+                (self.cut, "partitioned"),
+                (self.replaced, "in another cluster"),
+                (new, "added but not started"),
+            )
+            if ids
+        ]
+        return " and ".join(parts)
+
+    def to_start(self, *, with_addresses: bool = True) -> tuple[str, tuple[NodeId, ...]]:
+        """Return advice on how to regain a quorum, and the names of the members to start or resume.
+
+        A member that was added but never started is included only if the other members aren't
+        enough.
+        """
+        voters = self.away.intersection(self.voters) - self.replaced
+        hung = self.named(voters & self.hung)
+        dead = [id_ for id_ in voters - self.hung if self.listed[id_].name]
+        starts, names = self.named(dead), (*hung, *self.named(dead))
+        shortfall = self.majority - len(set(self.voters) - self.away)
+        if len(names) < shortfall:
+            added = sorted(voters - self.hung - {*dead})
+            names = (*names, *(self.names[id_] for id_ in added))
+            for id_ in added:
+                address = _peer_address(self.listed[id_]) if with_addresses else ""
+                starts.append(NodeId(f"{self.names[id_]}{address}"))
+        orders = {
+            verb: members for verb, members in (("resume", hung), ("start", starts)) if members
+        }
+        if len(names) <= shortfall:
+            advice = " and ".join(
+                f"{verb} {joined(members, shortfall)}" for verb, members in orders.items()
+            )
+        elif shortfall == 1:
+            advice = " or ".join(
+                f"{verb} {join_with_or(members)}" for verb, members in orders.items()
+            )
+        else:
+            advice = (
+                f"{' or '.join(orders)} {shortfall} of {joined([*hung, *starts])}" if orders else ""
+            )
+        return advice, names
+
+
+def _peer_address(member: Member) -> str:
+    """Return " at HOST:PORT" for a member's peer address, or an empty string."""
+    return f" at {urlsplit(member.peers[0]).netloc}" if member.peers else ""
+
+
+def join_with_or(names: Sequence[NodeId]) -> str:
+    """Join names as in "n1, n2 or n3"."""
+    *first, last = names
+    return f"{', '.join(first)} or {last}" if first else last

@@ -1,0 +1,1 @@
+"""Health checks for a Redis cluster. `checker` runs all of them."""

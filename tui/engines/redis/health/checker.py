@@ -1,0 +1,104 @@
+"""Health checks for a Redis cluster, which decide whether clients are served and explain why not.
+
+`RedisHealthChecker` takes the replies of one poll and returns findings, most severe first. It checks:
+
+- node states and `cluster_state`, for rejected queries and possible failovers;
+- slot tables, for slots with two masters or none, and for stuck migrations;
+- the masters' `INFO`, for rejected writes (MISCONF, OOM, NOREPLICAS) and paused writes;
+- key counts before and after a restart, for lost data;
+- replication links, for slots with only one copy.
+
+A condition that a healthy cluster also shows briefly, such as a connecting replica, is reported
+only if it persists. Until then, the result is marked as unsettled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from cluster.findings import Finding
+from cluster.membership.members import NodeId
+from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
+from tui.engines.redis.health.combiner import ReplyCombiner
+from tui.engines.redis.health.loss_tracker import LossTracker
+from tui.engines.redis.health.migrations import MigrationTracker
+from tui.engines.redis.health.ownership import (
+    check_disputed_slots,
+    check_two_clusters,
+)
+from tui.engines.redis.health.queries import refused_queries, unanswered_queries
+from tui.engines.redis.health.rejections import PermissionErrors, WriteErrors, check_paused_writes
+from tui.engines.redis.health.replicas import check_replicas
+from tui.engines.redis.health.resync import ResyncLoops
+from tui.engines.redis.replies import (
+    pause_possible,
+)
+from tui.engines.redis.slots import (
+    Outage,
+    PollResult,
+    RedisNodeAnswers,
+)
+
+COUNTED_US: Final = 1_500_000
+"""Time within which all counters are refreshed."""
+
+
+class RedisHealthChecker:
+    """The health checks for a Redis Cluster. Each check that compares successive polls keeps its own
+    state.
+    """
+
+    def __init__(self) -> None:
+        self._findings = FindingTracker()
+        self._combiner = ReplyCombiner()
+        self._permissions = PermissionErrors()
+        self._writes = WriteErrors()
+        self._losses = LossTracker()
+        self._migrations = MigrationTracker()
+        self._resync_loops = ResyncLoops()
+
+    def check(
+        self,
+        answers: Sequence[RedisNodeAnswers],
+        names: Mapping[str, NodeId],
+        copied: Mapping[str, str],
+        at: int,
+        lost: Mapping[str, Outage] | None = None,
+        also: Sequence[CandidateFinding] = (),
+    ) -> tuple[tuple[Finding, ...], bool]:
+        """Run the health checks on one poll, and return the problems found and a flag. The flag is
+        true if another problem is still too recent to report.
+
+        `copied` is passed to `heirs_of`, and `lost` becomes `PollResult.lost`. `also` lists rejected
+        queries whose cause isn't visible in the replies.
+        """
+        if not answers:
+            return (), False
+        case = self._combiner.combine(answers, names, copied, at, lost or {})
+        first_poll_at = self._findings.began or at
+        self._resync_loops.update(case)
+        candidates = [
+            *refused_queries(case), *unanswered_queries(case), *also, *self._permissions.check(case),
+            *check_two_clusters(case), *check_disputed_slots(case), *self._writes.check(case),
+            *check_paused_writes(case), *self._losses.check(case, first_poll_at),
+            *self._migrations.check(case, first_poll_at), *self._resync_loops.check(case),
+            *check_replicas(case, self._resync_loops.looping),
+        ]  # fmt: skip
+        findings, unsettled = self._findings.update(candidates, at)
+        unsettled = unsettled or (at - first_poll_at < COUNTED_US and self._has_rejected(case))
+        return mark_clients_served(findings, candidates), unsettled
+
+    def _has_rejected(self, case: PollResult) -> bool:
+        """Return whether a master has rejected or paused writes before, and might still do so.
+
+        A one-shot command then keeps polling, because a client's retry would show up in the next
+        counters.
+        """
+        return any(
+            any(self._writes.counts[id_].values())
+            or id_ in self._permissions.counts
+            or ("cmdstat_client|pause" in answer.info and pause_possible(answer.info, {}))
+            for id_, answer in case.answers.items()
+            if answer.own.slots
+        )

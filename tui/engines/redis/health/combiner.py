@@ -1,0 +1,125 @@
+"""Combines the replies of one poll of a Redis cluster with the state of earlier polls."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from cluster.membership.members import NodeId
+from tui.engines.redis.replies import (
+    heirs_of,
+    number,
+)
+from tui.engines.redis.slots import (
+    Outage,
+    PollResult,
+    RedisNodeAnswers,
+    SlotTable,
+    displaced_nodes,
+    distinct_views,
+    host_and_port,
+)
+
+HEARD_US: Final = 1_000_000
+"""A node is running if its peers still hear from it this long after it stopped responding to the
+adapter.
+"""
+
+
+class _Downtime:
+    """The times at which the cluster and its nodes began to reject all queries."""
+
+    def __init__(self) -> None:
+        self._has_served = False
+        self.cluster_since = 0
+        self.node_since: dict[str, int] = {}
+
+    def update(self, answers: Sequence[RedisNodeAnswers], at: int) -> None:
+        if not all(answer.refuses_all for answer in answers):
+            self._has_served, self.cluster_since = True, 0
+        elif self._has_served:
+            self.cluster_since = self.cluster_since or at
+        self.node_since = {a.id: self.node_since.get(a.id, at) for a in answers if a.refuses_all}
+
+
+class ReplyCombiner:
+    """Builds the input of the health checks from the replies of each poll."""
+
+    def __init__(self) -> None:
+        self._downtime = _Downtime()
+        self._table: tuple[object, SlotTable] | None = None
+        self._addresses: dict[str, str] = {}
+        self._last_pong_us: dict[str, int] = {}
+        """For each hung node, the time at which its peers had last heard from it when it hung."""
+
+    def combine(
+        self,
+        answers: Sequence[RedisNodeAnswers],
+        names: Mapping[str, NodeId],
+        former_masters: Mapping[str, str],
+        at: int,
+        outages: Mapping[str, Outage],
+    ) -> PollResult:
+        loading: dict[str, Outage] = {
+            a.id: "loading" for a in answers if a.info.get("loading", "0") != "0"
+        }
+        served = [a for a in answers if not a.refuses_all]
+        main = max(
+            served or answers,
+            key=lambda a: (not a.borrowed, number(a.info.get("cluster_current_epoch", "")), a.id),
+        )
+        answers, strangers = _split_by_cluster(main, answers)
+        by_id = {answer.id: answer for answer in answers}
+        counted = [a for a in answers if not a.refuses_all] or list(answers)
+        owners = [[(k.id, k.slots) for k in view if k.slots] for view in distinct_views(counted)]
+        key = main.id, [answer.id for answer in counted], owners
+        if self._table is None or self._table[0] != key:
+            self._table = key, SlotTable(main, counted)
+        lines = {line.id: line for line in main.known}
+        heirs = heirs_of(main.known, former_masters)
+        self._downtime.update(answers, at)
+        all_lines = [line for view in distinct_views(answers) for line in view]
+        self._addresses.update(
+            (k.id, host_and_port(k.ip or k.host, k.port)) for k in all_lines if k.host and k.port
+        )
+        displaced = displaced_nodes(all_lines) - by_id.keys()
+        case = PollResult(
+            by_id, main, lines, self._table[1], names, heirs, {**outages, **loading}, at,
+            self._downtime.cluster_since, displaced, self._addresses, strangers, former_masters,
+            self._downtime.node_since,
+        )  # fmt: skip
+        return case._replace(lost=self._detect_pauses(case))
+
+    def _detect_pauses(self, case: PollResult) -> dict[str, Outage]:
+        """Return the kind of outage for each unresponsive node. The result is a copy of
+        `case.lost`, in which "hung" becomes "paused" for nodes that are only paused.
+        """
+        hanging = [id_ for id_, outage in case.lost.items() if outage == "hung"]
+        self._last_pong_us = {
+            id_: self._last_pong_us.get(id_) or case.last_pong_us(id_) for id_ in hanging
+        }
+        return {
+            id_: "paused"
+            if id_ in self._last_pong_us
+            and case.last_pong_us(id_) > self._last_pong_us[id_] + HEARD_US
+            else outage
+            for id_, outage in case.lost.items()
+        }
+
+
+def _split_by_cluster(
+    main: RedisNodeAnswers, answers: Sequence[RedisNodeAnswers]
+) -> tuple[Sequence[RedisNodeAnswers], Sequence[RedisNodeAnswers]]:
+    """Split the nodes' replies into two groups: the cluster that `main` belongs to, and all other
+    nodes. The user might have listed nodes from two clusters.
+    """
+    known = {line.id for line in main.known}
+    own, rest = answers, [answer for answer in answers if answer.id not in known]
+    while rest:
+        met = [a for a in rest if not known.isdisjoint(line.id for line in a.known)]
+        if not met:
+            own = [answer for answer in answers if answer not in rest]
+            break
+        known.update(line.id for answer in met for line in answer.known)
+        rest = [answer for answer in rest if answer not in met]
+    return own, rest

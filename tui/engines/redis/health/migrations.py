@@ -1,0 +1,118 @@
+"""Detects slot migrations. Resharding opens one slot at a time on both nodes, and moves keys
+continuously. Valkey's atomic migration opens no slot, and shows only in its buffer sizes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from tui.engines.findings import CandidateFinding
+from tui.engines.redis.health.ownership import (
+    lacking_slots,
+)
+from tui.engines.redis.replies import (
+    number,
+)
+from tui.engines.redis.slots import (
+    LASTS_US,
+    PollResult,
+    ranges_of,
+    slots_and_verb,
+)
+from tui.view.format import joined
+
+PACE_UNKNOWN_US: Final = 60_000_000
+"""How long a slot may be migrating if its master doesn't report MIGRATE calls."""
+
+
+class MigrationTracker:
+    """Reports running and stuck slot migrations."""
+
+    def __init__(self) -> None:
+        self._migrate_calls: dict[str, tuple[int, int]] = {}
+        """For each master, its number of MIGRATE calls and the time at which that last changed."""
+
+    def check(self, case: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
+        """Record the MIGRATE calls of one poll, and report each migration."""
+        for id_, answer in case.answers.items():
+            stats = answer.info.get("cmdstat_migrate", "")
+            count = number(stats.removeprefix("calls=").partition(",")[0])
+            if id_ not in self._migrate_calls or self._migrate_calls[id_][0] != count:
+                self._migrate_calls[id_] = count, case.at
+        giving, taking = (
+            [id_ for id_, answer in case.answers.items() if number(answer.info.get(buffer, ""))]
+            for buffer in ("mem_cluster_slot_export", "mem_cluster_slot_import")
+        )
+        if giving and taking:
+            names = case.named(giving), case.named(taking)
+            impact = f"Slots are migrating from {joined(names[0])} to {joined(names[1])}"
+            nodes = (*names[0], *names[1])
+            yield CandidateFinding(
+                Finding("slots-moving", impact, "", nodes, alarm=False, subcode="atomic")
+            )
+        ends: dict[tuple[str, str], dict[int, set[str]]] = {}
+        for answer in case.answers.values():
+            for slot, direction, peer in answer.own.open:
+                pair = (answer.id, peer) if direction == "to" else (peer, answer.id)
+                ends.setdefault(pair, {}).setdefault(slot, set()).add(answer.id)
+        # Between two slots, none is open and the tables differ briefly. They also differ after a
+        # failover, but then the old master has no slots.
+        for source, target in sorted(case.slots.handed.difference(ends)):
+            if source in case.answers and case.answers[source].own.slots:
+                names = case.name(source), case.name(target)
+                impact = f"Slots are migrating from {names[0]} to {names[1]}"
+                yield CandidateFinding(
+                    Finding("slots-moving", impact, "", names, alarm=False, subcode="between-slots")
+                )
+        for (source, target), slots in sorted(ends.items()):
+            responding = {id_ for id_ in (source, target) if id_ in case.answers}
+            half = [slot for slot, open_at in slots.items() if open_at != responding]
+            names = case.name(source), case.name(target)
+            ranges = ranges_of(sorted(slots))
+            moved_at = self._migrate_calls.get(source, (0, first_poll_at))[1]
+            reported = source in responding and any(
+                n.startswith("cmdstat_") for n in case.answers[source].info
+            )
+            stuck = Finding(
+                "move-stuck",
+                f"{slots_and_verb(ranges, 'is', 'are')} stuck in migration",
+                f"no keys are moving from {names[0]} to {names[1]}",
+                names,
+                next_step=f"run {_repair_command(case)}",
+                short_cause="no keys are moving",
+                subcode="half-open" if half else "idle",
+            )
+            idle = moved_at <= first_poll_at or case.at - moved_at >= LASTS_US
+            limit_us = LASTS_US if half or reported else PACE_UNKNOWN_US
+            if half or idle:
+                yield CandidateFinding(stuck, limit_us, min(slots))
+            if not half and case.at - moved_at < limit_us:
+                impact = (
+                    f"{slots_and_verb(ranges, 'is', 'are')} migrating from {names[0]} to {names[1]}"
+                )
+                finding = Finding(
+                    "slots-moving", impact, "", names, alarm=False, subcode="migrating"
+                )
+                if idle:
+                    impact = f"{slots_and_verb(ranges, 'is', 'are')} open between {names[0]} and {names[1]}"
+                    short = "no keys seen moving yet"
+                    cause = f"{short}; check again in case the migration is stuck"
+                    finding = replace(
+                        finding, impact=impact, cause=cause, short_cause=short, subcode="open"
+                    )
+                yield CandidateFinding(finding)
+
+
+def _repair_command(case: PollResult) -> str:
+    """Return the `redis-cli --cluster fix` command to recommend.
+
+    The command uses the address of a node that knows all masters. If it ran against any other node,
+    it would delete keys.
+    """
+    knowing = [a.id for a in case.answers.values() if not lacking_slots(case, a)]
+    addresses = [case.places[id_] for id_ in knowing if id_ in case.places]
+    return f"redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"

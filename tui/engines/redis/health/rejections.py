@@ -1,0 +1,211 @@
+"""Detects Redis masters that are up, but reject or pause writes or deny all their clients."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.findings import Finding
+from tui.engines.findings import CandidateFinding
+from tui.engines.redis.health.data_loss import (
+    keys_of,
+)
+from tui.engines.redis.replies import (
+    calls,
+    denied_calls,
+    number,
+)
+from tui.engines.redis.slots import (
+    LASTS_US,
+    PollResult,
+    slots_text,
+)
+from tui.view.format import joined, size
+
+PAUSED_US: Final = 2_000_000
+"""A write pause must last this long to be reported. A failover pauses writes for less, and a
+one-shot command can need a second to see the first blocked write.
+"""
+REFUSED_US: Final = 10_000_000
+"""How long a master is reported as rejecting writes after its last rejection."""
+WANTED: Final = "min-replicas-to-write"
+"""The setting that is stored beside the `INFO` fields. `INFO` has only the number of good replicas,
+not the required number.
+"""
+DENIED_LEAST: Final = 10
+"""Number of NOPERM errors, without any successful command, that indicates a problem for all
+clients.
+"""
+REFUSALS: Final = {
+    "MISCONF": "cannot save to disk",
+    "OOM": "is out of memory",
+    "NOREPLICAS": "has too few good replicas",
+    "READONLY": "considers itself a replica",
+}
+"""The errors with which a master rejects writes, and their causes."""
+
+
+class PermissionErrors:
+    """Reports masters whose clients lack permission for all of their commands."""
+
+    def __init__(self) -> None:
+        self.counts: dict[str, tuple[int, int, int]] = {}
+        """For each master, its successful and its denied client commands, and the time of counting."""
+        self._denied_at: dict[str, int] = {}
+        """The time at which each master last denied all of its clients."""
+
+    def _count_denied(self, id_: str, served: int, denied: int, at: int) -> None:
+        """Track whether a master rejects all of its clients with permission errors. A single
+        rejected client among many doesn't count.
+        """
+        had_served, had_denied, since = self.counts.get(id_, (served, denied, at))
+        if served > had_served:
+            self._denied_at.pop(id_, None)
+        elif denied >= had_denied + DENIED_LEAST:
+            self._denied_at[id_] = at
+        elif at - since < REFUSED_US:
+            self.counts[id_] = had_served, had_denied, since
+            return
+        self.counts[id_] = served, denied, at
+
+    def check(self, case: PollResult) -> Iterator[CandidateFinding]:
+        for id_, answer in case.answers.items():
+            if answer.own.slots and (denied := denied_calls(answer.info)):
+                served = sum(calls(name, value) for name, value in answer.info.items())
+                self._count_denied(id_, served, denied, case.at)
+        ids = [
+            id_ for id_, at in self._denied_at.items()
+            if case.at - at < REFUSED_US and id_ in case.answers and case.slots.of(id_)
+        ]  # fmt: skip
+        if ids:
+            names = case.named(ids)
+            ranges = sorted(item for id_ in ids for item in case.slots.of(id_))
+            impact = f"All queries for {slots_text(ranges)} are rejected (NOPERM)"
+            finding = Finding(
+                "queries-refused", impact, "clients lack permission for their commands", tuple(names),
+                next_step=f"see ACL LOG on {names[0]}", subcode="no-permission",
+            )  # fmt: skip
+            yield CandidateFinding(finding)
+
+
+class WriteErrors:
+    """Reports masters that serve reads but reject writes, with the error that clients get."""
+
+    def __init__(self) -> None:
+        self.counts: dict[str, dict[str, int]] = {}
+        """For each node, the number of times that it has returned each error in `REFUSALS`."""
+        self._rejected_at: dict[tuple[str, str], int] = {}
+        """The time at which each master last rejected a write with each error."""
+
+    def check(self, case: PollResult) -> Iterator[CandidateFinding]:
+        refusing: dict[str, str] = {}
+        errors: set[str] = set()
+        doubtful: list[str] = []
+        for id_, answer in case.answers.items():
+            counts = {error: _error_count(answer.info, error) for error in REFUSALS}
+            for error, count in self.counts.get(id_, counts).items():
+                if counts[error] > count:
+                    self._rejected_at[id_, error] = case.at
+            self.counts[id_] = counts
+            if not answer.own.slots or answer.refuses_all or not case.slots.of(id_):
+                continue
+            error, cause = refused_writes(answer.info)
+            for recent_error in REFUSALS if not error else ():
+                if case.at - self._rejected_at.get((id_, recent_error), -REFUSED_US) < REFUSED_US:
+                    error, cause = recent_error, REFUSALS[recent_error]
+            if error in REFUSALS:
+                refusing[id_] = f"{case.name(id_)} {cause} ({error})"
+                errors.add(error)
+            elif error:
+                doubtful.append(id_)
+        if refusing:
+            ranges = sorted(item for id_ in refusing for item in case.slots.of(id_))
+            impact = f"Writes to {slots_text(ranges)} fail"
+            nodes = tuple(case.named(refusing))
+            # The `INFO` of a newly promoted replica can be outdated.
+            lasts = LASTS_US if errors == {"READONLY"} else 0
+            causes = list(refusing.values())
+            if len(causes) == 1 and errors == {"OOM"}:
+                used, limit = _memory(case.answers[next(iter(refusing))].info)
+                causes.append(f"it uses {size(used)} of {size(limit)}")
+            finding = Finding(
+                "writes-refused", impact, ", ".join(causes), nodes,
+                short_cause=causes[0], subcode="-".join(sorted(errors)).lower(),
+            )  # fmt: skip
+            yield CandidateFinding(finding, lasts)
+        for id_ in doubtful:
+            name = case.name(id_)
+            short = "writes fail by default"
+            cause = f"by default, it then rejects writes to {slots_text(case.slots.of(id_))}"
+            impact = f"{name} cannot save to disk"
+            finding = Finding(
+                "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed"
+            )
+            yield CandidateFinding(finding)
+
+
+def _error_count(info: Mapping[str, str], error: str) -> int:
+    return number(info.get(f"errorstat_{error}", "").removeprefix("count="))
+
+
+def _memory(info: Mapping[str, str]) -> tuple[int, int]:
+    """Return the memory that counts toward the limit, and `maxmemory`, in bytes."""
+    used = number(info.get("used_memory", "")) - number(info.get("mem_not_counted_for_evict", ""))
+    return used, number(info.get("maxmemory", ""))
+
+
+def _evictable(info: Mapping[str, str]) -> bool:
+    """Return whether a full master can evict keys. If its keys aren't reported, assume that it can."""
+    keys, policy = keys_of(info, 0), info.get("maxmemory_policy", "")
+    if policy == "noeviction" or keys is None:
+        return policy != "noeviction"
+    return keys.count > (keys.lasting if policy.startswith("volatile") else 0)
+
+
+def refused_writes(info: Mapping[str, str]) -> tuple[str, str]:
+    """Return the error with which a master rejects writes and its cause, or two empty strings.
+
+    The pseudo-error SAVE means that the last save failed, and that it is unknown whether writes are
+    rejected.
+    """
+    if info.get("aof_enabled") == "1" and info.get("aof_last_write_status", "ok") != "ok":
+        return "MISCONF", "cannot write its append-only file"
+    if info.get("rdb_last_bgsave_status", "ok") != "ok":
+        return ("MISCONF", REFUSALS["MISCONF"]) if _error_count(info, "MISCONF") else ("SAVE", "")
+    used, limit = _memory(info)
+    if limit and used > limit and not _evictable(info):
+        return "OOM", REFUSALS["OOM"]
+    good, wanted = info.get("min_slaves_good_slaves", ""), number(info.get(WANTED, ""))
+    if good == "0":
+        return "NOREPLICAS", "has no good replica"
+    if good.isdigit() and number(good) < wanted:
+        return "NOREPLICAS", f"has {good} of {wanted} required replicas"
+    if info.get("role") == "slave":
+        return "READONLY", REFUSALS["READONLY"]
+    return "", ""
+
+
+def check_paused_writes(case: PollResult) -> Iterator[CandidateFinding]:
+    """Report masters that serve reads but have paused writes. A failover also does so briefly."""
+    by_reason: dict[str, list[str]] = {}
+    for id_, answer in case.answers.items():
+        paused = answer.info.get("paused_actions", "none") != "none"
+        if paused and not answer.refuses_all and case.slots.of(id_):
+            by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(id_)
+    for reason, ids in by_reason.items():
+        names = case.named(ids)
+        ranges = sorted(item for id_ in ids for item in case.slots.of(id_))
+        impact = f"Writes to {slots_text(ranges)} are paused"
+        cause = f"{reason.replace('_', ' ')} on {joined(names)}"
+        finding = Finding("writes-refused", impact, cause, tuple(names), subcode="paused")
+        if reason == "client_pause":
+            finding = replace(
+                finding,
+                cause=f"CLIENT PAUSE on {joined(names)}",
+                next_step="run CLIENT UNPAUSE there",
+                outlook="Writes resume when the pause ends (CLIENT UNPAUSE)",
+                subcode="client-pause",
+            )
+        yield CandidateFinding(finding, PAUSED_US)
