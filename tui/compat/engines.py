@@ -1,4 +1,4 @@
-"""Old interfaces of the adapters for external systems, which may only be reached by name."""
+"""The entries of `ENGINES` in release 04459d9."""
 
 from __future__ import annotations
 
@@ -10,12 +10,6 @@ from typing import Any, Self
 from tui.engines import registry
 from tui.engines.poll import EVERY_S
 from tui.sources.polled import LogSink
-
-
-def queue_of(process: object) -> Any:
-    call = resolve_name("tui.engines.erlang.calls:RemoteCall")
-    atom = resolve_name("tui.engines.erlang.dist.terms:Atom")
-    return call("erlang", "process_info", (process, atom("message_queue_len")))
 
 
 class Engine(registry.Engine):

@@ -15,7 +15,7 @@ from cluster.membership.members import NodeId
 from tui.fold import log_lines
 from tui.fold.draft import ViewDraft
 from tui.fold.fold import KINDS, describe_fact
-from tui.status.text.external_systems import slot_table_phrase
+from tui.status.text.event_log import slots_phrase
 from tui.view.format import Phrase
 from tui.view.model import Belief, ClusterView, NodeView
 
@@ -39,7 +39,7 @@ def of_reigns(payload: Any, node: NodeId) -> Any:
 
 def of_places(payload: Any, before: Any, node: NodeId) -> Any:
     if isinstance(payload, facts.RingChanged) and payload.ring.led:
-        return slot_table_phrase(before, payload.ring, node)
+        return slots_phrase(before, payload.ring, node)
     return of_reigns(payload, node)
 
 

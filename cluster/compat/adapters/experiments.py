@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -15,6 +15,7 @@ from cluster.config import Config
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.overlay import simulation as overlay_simulation
+from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE
 from cluster.experiments.pairs import harness as pair_cluster
 from cluster.experiments.pairs import model as pair_record
 from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizRooms
@@ -24,6 +25,8 @@ from cluster.membership.members import MemberState, NodeId
 from cluster.sim.cluster import SimulatedCluster, TimedAnswer
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool
+
+OVERLAY_TIMERS: Final = frozenset((PROMOTE, SHUFFLE))
 
 
 def play(current: Any) -> Callable[..., PairRecord]:
