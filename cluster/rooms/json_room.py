@@ -20,7 +20,6 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.config import RoomsConfig
 from cluster.json_depth import MESSAGE_DEPTH_MAX, check_json_depth
 from cluster.rooms.behaviour import (
     BEHAVIOUR_NAME_PATTERN,
@@ -47,8 +46,6 @@ MESSAGE_CHARS_MAX: Final = 130
 """Maximum number of characters of an exception's message to report, which leaves space for the
 source line.
 """
-RESTARTS_WINDOW_US: Final = RoomsConfig().restarts_window_us
-"""Microseconds within which the crashes of a room are counted together, by default."""
 
 
 class RoomContext:

@@ -6,6 +6,12 @@ import asyncio
 from collections.abc import Iterable
 from difflib import get_close_matches
 
+from markdown_it.tree import SyntaxTreeNode
+
+from talk.deck.grammar.tokens import DeckSource
+from talk.deck.markdown import parse_content
+from talk.deck.model import Block
+
 viewer_count = property(lambda site: len(site.pages))
 
 
@@ -51,3 +57,8 @@ class NotesViewer:
     def hurries(self, now_s: float) -> bool:
         self._requests = [*(at for at in self._requests if now_s - at < 1.0), now_s]
         return len(self._requests) > 20
+
+
+def parse_blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Block]:
+    """Convert a Markdown node to blocks, without the comments that it contains."""
+    return [item for item in parse_content(source, node, depth) if isinstance(item, Block)]

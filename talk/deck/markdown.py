@@ -43,11 +43,6 @@ _COMMENT_BEFORE_INDENTED_ITEM: Final = re.compile(r"-->\s*?\n" + _INDENTED_ITEM.
 Content = Block | RawHtml
 
 
-def parse_blocks(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Block]:
-    """Convert a Markdown node to blocks, without the comments that it contains."""
-    return [item for item in parse_content(source, node, depth) if isinstance(item, Block)]
-
-
 def parse_content(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Content]:
     """Convert a Markdown node to blocks and the comments between them, in reading order."""
     line = line_of(node)

@@ -17,6 +17,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.__main__ import run_node
+from cluster.compat.adapters.storage import explain_os_error
 from cluster.encryption import Keyring
 from cluster.inputs import NamesChanged
 from cluster.membership.members import Address, NodeId
@@ -27,7 +28,7 @@ from cluster.runtime.network.names import advertised_names
 from cluster.runtime.network.receivers import NO_SECRET_HERE
 from cluster.runtime.option_checks import warn_if_unauthenticated
 from cluster.runtime.options import NodeOptions
-from cluster.runtime.storage.datadir import StoreError, explain_os_error
+from cluster.runtime.storage.datadir import StoreError
 from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.store import Store
 from cluster.text_files import SecretError

@@ -4,20 +4,36 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from cluster.analysis.incident_stages import (
+    StageName,
+)
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.facts import OperationStarted
 from cluster.membership.members import NodeId
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, ink_at, ink_index
+from tui.glyphs import SETS
 from tui.keys import Key, footer_label
-from tui.scene import Scene
-from tui.screens.panels.parts import filtered_lines, matches_filter, paint_event
+from tui.scene import Scene, clock, hue
+from tui.screens.chrome.painter import fit
+from tui.screens.panels.parts import TONE_ROLE, filtered_lines, jump_to, matches_filter
 from tui.status.state.coverage import common_ring
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import joined, source_label
-from tui.view.model import ClusterView, Sample
+from tui.view.format import (
+    cut_name,
+    joined,
+    short_names,
+    source_label,
+)
+from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample
 from tui.view.series import per_second
+from tui.view.text_width import text_width
+
+if TYPE_CHECKING:
+    pass
+
+from tui.view.series import Series, bucketed
 
 Shape = tuple[str, int]
 SIGNS: Final = "123456789abcdefghijklmnopqrstuvwxyz"
@@ -155,3 +171,83 @@ ELECTED: Final = (
     _traffic("herald", "herald", "heed"),
     _traffic("vote", "solicit", "vote"),
 )
+
+AGREED: Final = "all agree"
+"""Unused. Programs for earlier releases can import this name."""
+
+Owners = tuple[NodeId, ...]
+
+
+def name_role(scene: Scene, name: NodeId) -> str:
+    """Return the colour role of a node's name. Sources that aren't nodes are muted."""
+    return "muted" if name in (LAB, OBSERVER) else f"owner{hue(scene.view, name)}"
+
+
+def highlight_row(frame: Frame, y: int) -> None:
+    """Give a whole row the background of a selected row."""
+    row = frame.inks[y]
+    for x, index in enumerate(row):
+        ink = ink_at(index)
+        row[x] = ink_index(ink._replace(bg="selected.bg"))
+
+
+def paint_rule(frame: Frame, y: int, scene: Scene) -> None:
+    """Draw a faint horizontal line across the screen."""
+    frame.text(1, y, SETS[scene.glyphs].line * (frame.width - 2), "rule")
+
+
+def paint_event(
+    frame: Frame,
+    scene: Scene,
+    place: tuple[int, int],
+    width: int,
+    line: EventLine,
+    name_width: int,
+    *,
+    brief: bool = False,
+) -> None:
+    """Draw a log line with its time, node and text. `brief` omits the hour."""
+    x, y = place
+    fact = scene.line.fact if scene.line is not None else None
+    if fact is not None and (fact.at, fact.node) == (line.at, line.node):
+        frame.text(x, y, " " * width, bg="selected.bg")
+        frame.text(x - 2, y, SETS[scene.glyphs].here, "notice", bold=True)
+    when = clock(scene, line.at, 3)
+    end = frame.text(x, y, when[3:] if brief else when, "faint")
+    frame.hit(x, y, end - x, 1, jump_to(scene, line))
+    end += 2
+    label = source_label(line.node)
+    if text_width(label) > name_width:
+        label = short_names(scene.view.nodes, name_width).get(label, label)
+    frame.text(end, y, cut_name(label, name_width), name_role(scene, line.node), bold=True)
+    end += name_width + 2
+    frame.text(end, y, fit(line.text, x + width - end), TONE_ROLE[line.tone])
+
+
+STAGE_ROLES: Final[dict[StageName, str]] = {
+    "silent": "muted",
+    "suspected": "suspect",
+    "dead": "dead",
+    "promoted": "accent",
+    "covered": "joining",
+    "hints": "accent",
+    "rebuilt": "accent",
+    "back": "joining",
+    "returned": "joining",
+    "trees clean": "joining",
+    "one view": "alive",
+}
+"""The colour of each stage on the talk's slides."""
+
+
+def cluster_series(
+    history: Sequence[ClusterSample],
+    now: int,
+    columns: int,
+    span_us: int,
+    value: Callable[[ClusterSample], float],
+) -> Series:
+    """Return one cluster-wide metric as a time series for a chart. Each point is the maximum within
+    its time slot.
+    """
+    return bucketed(((m.at, value(m)) for m in history), now, span_us, columns, worst=True)

@@ -27,11 +27,6 @@ def live_clock(view: ClusterView) -> int:
     return max(clock.now(), view.at)
 
 
-def recorded_clock(view: ClusterView) -> int:
-    """Return the time of the last fact."""
-    return view.at
-
-
 class SimulationClock(Protocol):
     """Controls the time of a simulation. A real cluster has no such clock."""
 

@@ -11,11 +11,12 @@ from msgspec.structs import replace
 
 from cluster.compat.adapters.simulator import Overheard
 from cluster.compat.signatures import stand_in
-from cluster.config import Config
+from cluster.config import SECOND, Config
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.overlay import simulation as overlay_simulation
 from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE
+from cluster.experiments.overlay.world import OverlayWorld
 from cluster.experiments.pairs import harness as pair_cluster
 from cluster.experiments.pairs import model as pair_record
 from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizRooms
@@ -189,3 +190,8 @@ class Crew(WorkerPool[Any, ArchitectureResult]):
 
     def play(self, orders: Iterable[Any]) -> Iterator[Any]:  # pyrefly: ignore
         return super().play(orders)
+
+
+def mix_views(world: OverlayWorld, periods: int = 3) -> None:
+    """Run the overlay for several shuffle periods. This function exists for backward compatibility."""
+    world.run(periods * 10 * SECOND)

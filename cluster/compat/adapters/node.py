@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
-from cluster.config import PROFILES
+from cluster.config import PROFILES, RoomsConfig
 from cluster.inputs import Received, Requested
 from cluster.membership.identity import ClusterIdentity
 from cluster.messages import Refusal, RoomAsk
@@ -69,3 +69,7 @@ def ask(self: Any, request_id: Any, request: Any, asker: object) -> None:
 
 def frame(self: Any, stream: object, data: memoryview) -> None:
     self.frames(stream, [data])
+
+
+RESTARTS_WINDOW_US: Final = RoomsConfig().restarts_window_us
+"""Microseconds within which the crashes of a room are counted together, by default."""

@@ -15,7 +15,7 @@ from zlib import crc32
 
 from msgspec import Struct
 
-from cluster.config import MS, SECOND, TreeConfig, ViewConfig
+from cluster.config import MS, TreeConfig, ViewConfig
 from cluster.experiments.overlay.messages import (
     BroadcastMessage,
     DeliverBroadcast,
@@ -249,8 +249,3 @@ class OverlayWorld:
     ) -> None:
         self._sequence += 1
         heappush(self._heap, (at, self._sequence, name, sender, payload))
-
-
-def mix_views(world: OverlayWorld, periods: int = 3) -> None:
-    """Run the overlay for several shuffle periods. This function exists for backward compatibility."""
-    world.run(periods * 10 * SECOND)

@@ -83,11 +83,6 @@ def open_environment(path: Path) -> tuple[lmdb.Environment, Any, Any, Any]:
         raise classify_lmdb_error(path, error) from None
 
 
-def explain_lmdb_error(path: Path, error: lmdb.Error) -> str:
-    """Return the message for an error that prevents opening the store."""
-    return str(classify_lmdb_error(path, error))
-
-
 MAP_BYTES: Final = 1 << 30
 """Initial size of the memory map, which uses address space but no disk space. It doubles when full.
 """

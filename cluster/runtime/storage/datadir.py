@@ -79,11 +79,6 @@ def classify_os_error(path: Path, error: OSError) -> StoreError:
             return StoreError(message, kind="directory-unusable")
 
 
-def explain_os_error(path: Path, error: OSError) -> str:
-    """Return a user-facing error message for a failed file operation in the data directory."""
-    return str(classify_os_error(path, error))
-
-
 def lock_directory(path: Path) -> int:
     """Create the directory if necessary, lock it, and return the descriptor that holds the lock."""
     try:

@@ -22,10 +22,11 @@ from tests.tui.headless import (
     shown,
 )
 from tests.tui.story import DEAD, KILLED, N4, QUIET, story
+from tui.compat.sources import recorded_clock
 from tui.dashboard.actions import BUSY, READ_ONLY_VIEW, STOPPING
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.compare_player import NO_FAULTS_HERE
-from tui.dashboard.feed import FactSink, FactSource, RecordedFacts, recorded_clock
+from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions, startup_progress
 from tui.dashboard.shortcuts import NOTHING_TO_COPY

@@ -29,8 +29,9 @@ from cluster.facts import (
 from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.snapshot import KnownMember, OperationRates
 from tests.tui.story import table
+from tui.compat.sources import take_cluster_snapshot
 from tui.sources import live
-from tui.sources.live import LiveSource, take_cluster_snapshot
+from tui.sources.live import LiveSource
 from tui.view.model import LAB, OBSERVER
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

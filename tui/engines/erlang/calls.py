@@ -366,11 +366,6 @@ def horde_count(registry: Atom) -> RemoteCall:
     return RemoteCall("Elixir.Horde.Registry", "count", (registry,))
 
 
-def horde_names(registry: Atom) -> RemoteCall:
-    """Return a call that lists the names in a Horde registry and the nodes of their processes."""
-    return RemoteCall("Elixir.Horde.Registry", "select", (registry, HORDE_NAMES))
-
-
 def table_size(table: Atom) -> RemoteCall:
     """Return a call that counts the rows of an ETS table."""
     return RemoteCall("ets", "info", (table, Atom("size")))

@@ -46,7 +46,7 @@ from tui.engines.etcd.replies import (
     parse_peer_port,
     read,
 )
-from tui.engines.http import HttpClient, classify_http_error
+from tui.engines.http import HttpClient
 from tui.engines.poller import Endpoint
 
 TERMS: Final = SystemTerms("etcd member", "etcd")
@@ -280,11 +280,6 @@ def learner_error(at: Address, status: Status | None = None) -> EtcdError:
 
 def _wants_login(response: bytes) -> bool:
     return any(fragment in response for fragment in (b"user name is empty", b"invalid auth token"))
-
-
-def connection_error_message(at: Address, error: Exception, *, tls: bool) -> str:
-    """Return a message for the user that explains a failed request to an etcd member."""
-    return classify_http_error(at, error, TERMS._replace(tls=tls)).detail
 
 
 class EtcdMember:

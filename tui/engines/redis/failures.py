@@ -242,8 +242,3 @@ def _classify_tls_error(address: Address, error: ssl.SSLError) -> RedisError:
         return RedisError(summary, "tls", "client-certificate-rejected", advice)
     advice = "; try redis://, or specify ?ssl_certfile and ?ssl_keyfile"
     return RedisError(f"the TLS handshake with {address} failed", "tls", "tls-handshake", advice)
-
-
-def connection_error_message(address: Address, error: Exception, *, tls: bool, met: bool) -> str:
-    """Return a message for the user that explains a failed request to a Redis node."""
-    return classify_error(address, error, tls=tls, met=met).detail

@@ -11,7 +11,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import room_of
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
@@ -46,7 +45,6 @@ USED_MAX: Final = 200
 """Maximum number of keys whose last use is looked up in the trace."""
 LIST_MIN_WIDTH: Final = 110
 """Terminal width from which the list of keys is beside the details instead of above them."""
-Owners = tuple[NodeId, ...]
 _VERSIONS: Final[dict[CopyRelation, tuple[str, str]]] = {
     "newest": ("newest", "good"),
     "behind": ("stale", "warn"),

@@ -12,16 +12,13 @@ from functools import lru_cache
 from typing import Final
 
 from cluster.membership.members import MemberState, NodeId
-from tui.draw.frame import Frame, Jump, ink_at, ink_index
+from tui.draw.frame import Frame, Jump
 from tui.glyphs import SETS, Glyphs
-from tui.scene import Scene, clock, hue
-from tui.screens.chrome.painter import fit
+from tui.scene import Scene
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import state_of
 from tui.status.state.masters import mastership
-from tui.view.format import cut_name, short_names, source_label
-from tui.view.model import LAB, OBSERVER, EventLine, NodeView
-from tui.view.text_width import text_width
+from tui.view.model import EventLine, NodeView
 
 TONE_ROLE: Final = {"plain": "", "good": "good", "warn": "warn", "bad": "bad", "muted": "muted"}
 
@@ -111,57 +108,11 @@ def paint_master_mark(frame: Frame, scene: Scene, x: int, y: int, node: NodeView
         frame.text(x, y, shape, "crown" if leads == "acting" else "muted", bold=True)
 
 
-def name_role(scene: Scene, name: NodeId) -> str:
-    """Return the colour role of a node's name. Sources that aren't nodes are muted."""
-    return "muted" if name in (LAB, OBSERVER) else f"owner{hue(scene.view, name)}"
-
-
-def highlight_row(frame: Frame, y: int) -> None:
-    """Give a whole row the background of a selected row."""
-    row = frame.inks[y]
-    for x, index in enumerate(row):
-        ink = ink_at(index)
-        row[x] = ink_index(ink._replace(bg="selected.bg"))
-
-
-def paint_rule(frame: Frame, y: int, scene: Scene) -> None:
-    """Draw a faint horizontal line across the screen."""
-    frame.text(1, y, SETS[scene.glyphs].line * (frame.width - 2), "rule")
-
-
 def jump_to(scene: Scene, line: EventLine) -> Jump:
     """Return the link for a log line. The link opens the Messages tab at the time of the logged
     event.
     """
     return Jump("flow", line.node if line.node in scene.view.nodes else None, at=line.at)
-
-
-def paint_event(
-    frame: Frame,
-    scene: Scene,
-    place: tuple[int, int],
-    width: int,
-    line: EventLine,
-    name_width: int,
-    *,
-    brief: bool = False,
-) -> None:
-    """Draw a log line with its time, node and text. `brief` omits the hour."""
-    x, y = place
-    fact = scene.line.fact if scene.line is not None else None
-    if fact is not None and (fact.at, fact.node) == (line.at, line.node):
-        frame.text(x, y, " " * width, bg="selected.bg")
-        frame.text(x - 2, y, SETS[scene.glyphs].here, "notice", bold=True)
-    when = clock(scene, line.at, 3)
-    end = frame.text(x, y, when[3:] if brief else when, "faint")
-    frame.hit(x, y, end - x, 1, jump_to(scene, line))
-    end += 2
-    label = source_label(line.node)
-    if text_width(label) > name_width:
-        label = short_names(scene.view.nodes, name_width).get(label, label)
-    frame.text(end, y, cut_name(label, name_width), name_role(scene, line.node), bold=True)
-    end += name_width + 2
-    frame.text(end, y, fit(line.text, x + width - end), TONE_ROLE[line.tone])
 
 
 MAILBOX_LONG: Final = 1_000

@@ -121,20 +121,6 @@ REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
     "trees clean": "copies",
 }
 """The stages that repair replicas, each with the figure that an external system must report for it."""
-STAGE_ROLES: Final[dict[StageName, str]] = {
-    "silent": "muted",
-    "suspected": "suspect",
-    "dead": "dead",
-    "promoted": "accent",
-    "covered": "joining",
-    "hints": "accent",
-    "rebuilt": "accent",
-    "back": "joining",
-    "returned": "joining",
-    "trees clean": "joining",
-    "one view": "alive",
-}
-"""The colour of each stage on the talk's slides."""
 _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "hints": ("hint", "stored"),
     "rebuilt": ("partition", "rebuilt"),

@@ -24,18 +24,11 @@ from cluster.facts import (
 from cluster.membership.members import NodeId
 from cluster.snapshot import RingTable
 from cluster.store.ring import key_hash, partition_of
-from cluster.store.versions import Context, CopyShown, SiblingShown, join_contexts, replica_of
+from cluster.store.versions import Context, SiblingShown, join_contexts, replica_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, Tone, counted, joined, latency, listed
 from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy
 from tui.view.trace import Trace
-
-
-def replica_version(held: CopyShown) -> tuple[Context, frozenset[tuple[str, int]]]:
-    """Return the version of a key on one replica: its causal context, and the (actor, counter) ID
-    of each stored value.
-    """
-    return held.context, frozenset((s.actor, s.counter) for s in held.siblings)
 
 
 def joined_context(copies: tuple[KeyCopy, ...]) -> Context:

@@ -34,14 +34,6 @@ NOT_MOUNTED: Final = "if the disks were just not mounted, `status` explains how 
 _SEE_STATUS: Final = ("Action needed: run `status` for the next step.", "Action needed.")
 
 
-def required_action_text(view: ClusterView, now: int) -> str:
-    """Return the longest description of what must happen next for the cluster to recover.
-
-    Return an empty string if `required_action_texts` returns no descriptions.
-    """
-    return next(iter(required_action_texts(view, now)), "")
-
-
 def required_action_texts(view: ClusterView, now: int) -> list[str]:
     """Return descriptions, in several lengths, of what must happen next for the cluster to recover.
 

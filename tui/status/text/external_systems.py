@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from cluster.analysis.incident_stages import Incident
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
-from cluster.snapshot import EngineInfo, ReportedFigure
+from cluster.snapshot import ReportedFigure
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import describe
 from tui.view.format import joined, with_verb
@@ -38,16 +38,6 @@ UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
     "uptime": "{} doesn't report its uptime.",
     "round trips": "{} doesn't report round-trip times.",
 }
-HOME_METRICS: Final[tuple[ReportedFigure, ...]] = (
-    "ring",
-    "keys",
-    "messages",
-    "operations",
-    "latencies",
-    "hints",
-    "rooms",
-)
-"""The metrics that the home screen shows if the cluster reports them."""
 
 
 def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
@@ -63,30 +53,6 @@ def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
     if what == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."
     return UNAVAILABLE_REASONS[what].format(engine.engine)
-
-
-def missing_metrics_text(engine: EngineInfo, view: ClusterView | None = None) -> str:
-    """Return a sentence that lists the home screen's unavailable metrics, or an empty string if
-    there are none.
-    """
-    observed = (view or ClusterView()).observed
-    equivalents = {
-        "ring": observed.rings,
-        "messages": observed.links,
-        "hints": any(link.hints for link in observed.links),
-        "rooms": observed.processes,
-    }
-    missing = [m for m in HOME_METRICS if m not in engine.tells and not equivalents.get(m)]
-    if not missing:
-        return ""
-    *first, last = missing
-    return f"{engine.engine} doesn't report {', '.join(first) + ' or ' if first else ''}{last}."
-
-
-def polling_precision_text(engine: EngineInfo) -> str:
-    """Describe the polling interval, which limits the precision of timestamps."""
-    interval = f"{engine.every_us / 1e6:g} s"
-    return f"polled every {interval}: times ± {interval}"
 
 
 def trouble_text(trouble: Finding, age: str = "") -> str:

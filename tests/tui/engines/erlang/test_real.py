@@ -22,11 +22,12 @@ from cluster.membership.members import MemberState, NodeId
 from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
 from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
 from tui.cli.text.status_report import status
+from tui.compat.sources import poll_once
 from tui.engines.erlang.calls import RemoteCall, is_allowed
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
 from tui.fold.fold import fold
-from tui.sources.polled import ForeignSource, poll_once, read_cluster
+from tui.sources.polled import ForeignSource, read_cluster
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView

@@ -19,8 +19,9 @@ from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
 from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import status
+from tui.compat.sources import poll_once
 from tui.recording.reader import Recording
-from tui.sources.polled import EngineError, ForeignSource, open_adapter, poll_once
+from tui.sources.polled import EngineError, ForeignSource, open_adapter
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count

@@ -17,6 +17,7 @@ from tests.tui.sources.diagnosis import diagnoses, reasons
 from tui.cli.commands.record import record_cluster
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.text.status_report import status
+from tui.compat.sources import poll_once
 from tui.engines.poller import Peer
 from tui.engines.serf import client
 from tui.engines.serf.adapter import SerfAdapter
@@ -24,7 +25,7 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.node import screen as node
 from tui.sources import polled as foreign
-from tui.sources.polled import poll_once, read_cluster
+from tui.sources.polled import read_cluster
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView

@@ -10,19 +10,14 @@ import pytest
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import EngineInfo
 from tests.tui.sources.diagnosis import reasons
+from tui.compat.sources import poll_forever, poll_once
 from tui.dashboard.options import DashboardOptions, startup_progress
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.registry import ENGINES, Engine
 from tui.fold.fold import fold
 from tui.sources import polled as foreign
-from tui.sources.polled import (
-    ForeignSource,
-    poll_forever,
-    poll_once,
-    watch_cluster,
-    with_fallback_addresses,
-)
+from tui.sources.polled import ForeignSource, watch_cluster, with_fallback_addresses
 from tui.view.model import ClusterView
 
 A, B, C = (NodeId(f"{name}@h") for name in "abc")

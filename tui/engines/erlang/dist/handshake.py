@@ -197,11 +197,6 @@ def parse_names_response(raw: bytes, host: str) -> frozenset[str]:
     return frozenset(name for name in names if NODE.match(name))
 
 
-async def names_at(host: str, epmd: int) -> frozenset[str]:
-    """Return the nodes that are registered on a host, or an empty set if no port mapper responds."""
-    return parse_names_response(await registrations_at(host, epmd), host)
-
-
 async def registrations_at(host: str, epmd: int) -> bytes:
     """Return the raw list of node names and ports from the port mapper (epmd) on `host`. Return
     empty bytes if it doesn't respond.
@@ -260,11 +255,6 @@ def epmd_timeout(node: str, epmd: int) -> ErlangError:
     address = format_address(node.partition("@")[2], epmd)
     cause = f"no port mapper (epmd) responds at {address} (timed out)"
     return not_found(node, cause, "wrong-protocol", f"; {port_advice(node)}")
-
-
-def epmd_timeout_message(node: str, epmd: int) -> str:
-    """Return the error message for a port mapper (epmd) that doesn't respond."""
-    return epmd_timeout(node, epmd).detail
 
 
 def reason(error: OSError | UnicodeError) -> str:

@@ -261,11 +261,6 @@ _FALLEN_TEXT: Final[dict[Outage, str]] = {
 }
 
 
-def fallen_text(case: PollResult, ids: Iterable[str]) -> str:
-    """Describe nodes that are down, such as "r1 and r2 are dead, r3 is paused or hung"."""
-    return ", ".join(fallen_clauses(case, ids))
-
-
 def fallen_clauses(case: PollResult, ids: Iterable[str]) -> list[str]:
     """Describe nodes that are down, with one clause for each state."""
     states: dict[Outage, list[str]] = {state: [] for state in _FALLEN_TEXT}

@@ -1,0 +1,37 @@
+"""Old functions of the Erlang adapter."""
+
+from __future__ import annotations
+
+from cluster.membership.members import NodeId
+from tui.engines.erlang.calls import HORDE_NAMES, RemoteCall
+from tui.engines.erlang.dist.handshake import (
+    epmd_timeout,
+    parse_names_response,
+    registrations_at,
+)
+from tui.engines.erlang.dist.terms import Atom
+from tui.engines.erlang.dist.transport import (
+    parse_nodes,
+)
+
+
+def read_node_names(rest: str) -> list[NodeId]:
+    """Parse a comma-separated list of node names, without duplicates. Raises ValueError if a name
+    is invalid.
+    """
+    return list(parse_nodes(rest))
+
+
+def horde_names(registry: Atom) -> RemoteCall:
+    """Return a call that lists the names in a Horde registry and the nodes of their processes."""
+    return RemoteCall("Elixir.Horde.Registry", "select", (registry, HORDE_NAMES))
+
+
+async def names_at(host: str, epmd: int) -> frozenset[str]:
+    """Return the nodes that are registered on a host, or an empty set if no port mapper responds."""
+    return parse_names_response(await registrations_at(host, epmd), host)
+
+
+def epmd_timeout_message(node: str, epmd: int) -> str:
+    """Return the error message for a port mapper (epmd) that doesn't respond."""
+    return epmd_timeout(node, epmd).detail

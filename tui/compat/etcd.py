@@ -1,0 +1,12 @@
+"""Old functions of the etcd adapter."""
+
+from __future__ import annotations
+
+from cluster.membership.members import Address
+from tui.engines.etcd.client import TERMS
+from tui.engines.http import classify_http_error
+
+
+def connection_error_message(at: Address, error: Exception, *, tls: bool) -> str:
+    """Return a message for the user that explains a failed request to an etcd member."""
+    return classify_http_error(at, error, TERMS._replace(tls=tls)).detail
