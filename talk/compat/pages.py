@@ -1,4 +1,4 @@
-"""Old interfaces of the deck parser and of the web pages of the talk."""
+"""Old functions of the deck parser, and old interfaces of the web pages of the talk."""
 
 from __future__ import annotations
 

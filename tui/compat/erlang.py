@@ -35,3 +35,7 @@ async def names_at(host: str, epmd: int) -> frozenset[str]:
 def epmd_timeout_message(node: str, epmd: int) -> str:
     """Return the error message for a port mapper (epmd) that doesn't respond."""
     return epmd_timeout(node, epmd).detail
+
+
+def queue_of(process: object) -> RemoteCall:
+    return RemoteCall("erlang", "process_info", (process, Atom("message_queue_len")))
