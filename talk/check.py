@@ -17,7 +17,7 @@ from msgspec import Struct
 from cluster.config import MS, SECOND
 from talk.deck.model import Deck, DeckClaim, Slide
 from talk.stage.backend import TalkBackend
-from talk.stage.claims import Judgement
+from talk.stage.claims import ClaimResult
 from talk.stage.director import CueRun
 from talk.stage.performance import Performance, PerformanceListener
 
@@ -42,20 +42,20 @@ class SlideReport(Struct, frozen=True):
     """The result of checking one slide."""
 
     slide: Slide
-    judgements: tuple[Judgement, ...]
+    results: tuple[ClaimResult, ...]
     runs: tuple[CueRun, ...]
     took_us: int
-    stuck: str = ""
+    blocked_on: str = ""
     """Description of what the slide was waiting for when it timed out. Empty if the slide finished.
     """
 
     @property
-    def broken(self) -> tuple[Judgement, ...]:
+    def failed_claims(self) -> tuple[ClaimResult, ...]:
         """The claims that failed or could not be measured."""
-        return tuple(j for j in self.judgements if j.state != "held")
+        return tuple(j for j in self.results if j.state != "held")
 
     @property
-    def late(self) -> tuple[CueRun, ...]:
+    def late_cues(self) -> tuple[CueRun, ...]:
         """The cues that finished late or didn't finish."""
         return tuple(r for r in self.runs if r.state != "done" or r.late_by > 0)
 
@@ -71,15 +71,15 @@ class DeckReport(Struct, frozen=True):
     """Whether the claims about BEAM nodes were evaluated against a recorded run."""
 
     @property
-    def claims(self) -> tuple[Judgement, ...]:
-        return tuple(j for slide in self.slides for j in slide.judgements)
+    def claims(self) -> tuple[ClaimResult, ...]:
+        return tuple(j for slide in self.slides for j in slide.results)
 
     @property
-    def code(self) -> int:
+    def exit_status(self) -> int:
         """The exit status: 0 on success, 1 if a claim failed, or 2 if a cue was late or failed."""
-        if any(slide.broken for slide in self.slides):
+        if any(slide.failed_claims for slide in self.slides):
             return 1
-        return 2 if any(slide.late or slide.stuck for slide in self.slides) else 0
+        return 2 if any(slide.late_cues or slide.blocked_on for slide in self.slides) else 0
 
 
 def slide_order(deck: Deck) -> list[int]:
@@ -88,18 +88,18 @@ def slide_order(deck: Deck) -> list[int]:
     The main slides come first, followed by the appendix and the slides that answer audience
     questions. Skipped slides are omitted.
     """
-    shown = [index for index, slide in enumerate(deck.slides) if not slide.still]
+    shown = [index for index, slide in enumerate(deck.slides) if not slide.skipped]
     extra = [p for p in shown if deck.slides[p].question or deck.slides[p].appendix]
     return [p for p in shown if p not in extra] + extra
 
 
-def claimed_experiments(deck: Deck, only: int | None = None) -> list[str]:
+def claimed_experiments(deck: Deck, only_slide: int | None = None) -> list[str]:
     """Return the names of the experiments whose results the slide deck makes claims about.
 
-    If `only` is given, consider only the slide at that index.
+    If `only_slide` is given, consider only the slide at that index.
     """
     names: dict[str, None] = {}
-    for slide in deck.slides if only is None else (deck.slides[only],):
+    for slide in deck.slides if only_slide is None else (deck.slides[only_slide],):
         names.update(dict.fromkeys(claim.pair for claim in slide.claims if claim.pair))
     return list(names)
 
@@ -109,24 +109,24 @@ async def check(
     backend: TalkBackend,
     on_slide: Callable[[SlideReport], None],
     *,
-    only: int | None = None,
+    only_slide: int | None = None,
     on_step: Callable[[Performance], None] | None = None,
     listeners: Sequence[PerformanceListener] = (),
 ) -> DeckReport:
     """Run the deck and return a report of its claims and cues.
 
     `on_slide` is called with each slide's report when the slide ends. `on_step` is called at each
-    step of a slide, once the step is fully displayed. If `only` is given, only the slide at that
+    step of a slide, once the step is fully displayed. If `only_slide` is given, only the slide at that
     index runs.
     """
-    performance = Performance(deck, backend, alone=True)
+    performance = Performance(deck, backend, unattended=True)
     performance.listeners += listeners
     reports: list[SlideReport] = []
     indexes = [
         index for index in slide_order(deck) if deck.slides[index].number not in backend.missing
     ]
-    if only is not None:
-        indexes = [only]
+    if only_slide is not None:
+        indexes = [only_slide]
     try:
         for index in indexes:
             performance.go_to(index)
@@ -138,7 +138,7 @@ async def check(
             performance.finish()
             shown = performance.shown[before:]
             judgements = _add_unplayed_claims(
-                deck.slides[index], shown[-1].judgements if shown else ()
+                deck.slides[index], shown[-1].results if shown else ()
             )
             stuck = f"no cluster: {director.prepare_error}" if director.prepare_error else stuck
             report = SlideReport(deck.slides[index], judgements, runs, duration_us, stuck)
@@ -148,26 +148,24 @@ async def check(
         await performance.stop()
     kind = "simulated nodes" if backend.simulated else "real processes"
     beam = any(
-        j.claim.predicate is not None and j.claim.predicate.beam
-        for r in reports
-        for j in r.judgements
+        j.claim.predicate is not None and j.claim.predicate.beam for r in reports for j in r.results
     )
     recorded = beam and bool(performance.beam.cluster.result.recorded)
     return DeckReport(deck, tuple(reports), kind if backend.makes else "a recording", recorded)
 
 
-def _add_unplayed_claims(slide: Slide, judgements: tuple[Judgement, ...]) -> tuple[Judgement, ...]:
+def _add_unplayed_claims(slide: Slide, results: tuple[ClaimResult, ...]) -> tuple[ClaimResult, ...]:
     """Return a slide's claim results, including results for experiments that never ran.
 
     A claim about such an experiment gets the result "unknown".
     """
-    seen = {j.claim.pair for j in judgements}
+    seen = {j.claim.pair for j in results}
     missing = [c for c in slide.claims if c.pair and c.pair not in seen]
-    return (*judgements, *(_unknown_result(claim) for claim in missing))
+    return (*results, *(_unknown_result(claim) for claim in missing))
 
 
-def _unknown_result(claim: DeckClaim) -> Judgement:
-    return Judgement(claim, "unknown", f"the experiment {claim.pair} did not run")
+def _unknown_result(claim: DeckClaim) -> ClaimResult:
+    return ClaimResult(claim, "unknown", f"the experiment {claim.pair} did not run")
 
 
 async def _run_slide(performance: Performance, on_step: Callable[[Performance], None]) -> str:
@@ -205,7 +203,7 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
             idle_us += STEP_US
         timed_out = backend.now - director.entered > SLIDE_US_MAX or loop.time() > deadline
         if timed_out or stalled_steps > STALLED_STEPS_MAX:
-            pending_steps = [str(run.step) for run in director.runs if not run.over]
+            pending_steps = [str(run.step) for run in director.runs if not run.has_ended]
             return "; ".join(pending_steps) or "a claim's deadline"
         before = backend.now
         await backend.pass_time(STEP_US)

@@ -18,7 +18,7 @@ from tui.cli.parser import Commands, run_async
 if TYPE_CHECKING:
     from talk.check import SlideReport
     from talk.deck.model import Deck
-    from talk.presenter.audience_page import HallPage
+    from talk.presenter.audience_page import AudiencePage
     from talk.presenter.server import Notes
     from talk.stage.app import StageApp
     from talk.stage.performance import PerformanceListener
@@ -30,13 +30,13 @@ LOOPBACK: Final = "127.0.0.1"
 PORT_MAX: Final = 65_535
 
 
-def add_notes(word: argparse.ArgumentParser) -> None:
-    word.add_argument(
+def add_notes_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
         "--notes",
         metavar="PORT|URL",
         help="Serve the presenter view on PORT (0 selects a free port), or open the presenter view of a running talk at URL",
     )
-    word.add_argument(
+    parser.add_argument(
         "--notes-host",
         metavar="HOST",
         help=f"Listen address for --notes; use 0.0.0.0 to allow other devices, such as a phone (default: {LOOPBACK})",
@@ -125,25 +125,25 @@ async def wait_for_enter() -> None:
 # --- serve: the slides as a web page ---------------------------------------------------------------
 
 
-def add_serve(word: argparse.ArgumentParser) -> None:
-    word.add_argument(
+def add_serve_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
         "--serve",
         type=port,
         metavar="PORT",
         help="Also serve the slides to the audience as a web page on PORT (0 selects a free port)",
     )
-    word.add_argument(
+    parser.add_argument(
         "--serve-host", metavar="HOST", help=f"Listen address for --serve (default: {LOOPBACK})"
     )
 
 
-async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> HallPage | None:
-    from talk.presenter.audience_page import HallPage
+async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> AudiencePage | None:
+    from talk.presenter.audience_page import AudiencePage
     from tui.web.dashboard_page import ServeError
 
     if args.serve is None:
         return None
-    audience_page = HallPage(app, args.serve_host or LOOPBACK, args.serve)
+    audience_page = AudiencePage(app, args.serve_host or LOOPBACK, args.serve)
     try:
         await audience_page.start()
     except ServeError as error:
@@ -182,8 +182,8 @@ Run '{prog} help writing' to learn how to write a deck.
 """
 
 
-def add(words: Commands) -> None:
-    command = words.add("talk", talk, "Present a slide deck with live demos on a real cluster")
+def add(commands: Commands) -> None:
+    command = commands.add("talk", talk, "Present a slide deck with live demos on a real cluster")
     add = command.add_argument
     add(
         "deck",
@@ -276,10 +276,10 @@ def add(words: Commands) -> None:
         dest="shipped",
         help="Play the demos from the recording that comes with the deck",
     )
-    add_notes(command)
-    add_serve(command)
+    add_notes_options(command)
+    add_serve_options(command)
     add_appearance(command)
-    command.epilog = TALK_EPILOG.format(prog=words.top.prog)
+    command.epilog = TALK_EPILOG.format(prog=commands.top.prog)
     command.formatter_class = argparse.RawDescriptionHelpFormatter
 
 
@@ -389,7 +389,7 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     if not has_terminal and (args.serve is None or args.notes is None):
         raise CommandError(NO_TERMINAL_MESSAGE, EXIT_USAGE)
     if args.recorded is not None:
-        backend = cli_files.open_recorded_backend(deck, args.recorded, real=True)
+        backend = cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
     else:
         workers = PairWorkers(args.seed)
         workers.preload(cli_files.saved_experiment_results(deck))
@@ -451,7 +451,7 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     backend_name = "real processes" if args.real else "simulated nodes"
     if args.recorded is not None:
         backend, backend_name = (
-            cli_files.open_recorded_backend(deck, args.recorded, real=False),
+            cli_files.open_recorded_backend(deck, args.recorded, real_time=False),
             str(args.recorded),
         )
     else:
@@ -473,7 +473,12 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
         export = PageExport(deck, args)
         try:
             report = await check(
-                deck, backend, on_slide, only=only, on_step=export.collector, listeners=listeners
+                deck,
+                backend,
+                on_slide,
+                only_slide=only,
+                on_step=export.collector,
+                listeners=listeners,
             )
             await export.ready()
         finally:
@@ -484,14 +489,14 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
         show([str(complaint)])
     show([reporting.summary_line(report)])
     # The bundled deck's notes are public, and readers who missed the talk need them.
-    export.save(report, seed=args.seed, notes=args.with_notes or args.deck is None)
+    export.save(report, seed=args.seed, with_notes=args.with_notes or args.deck is None)
     if args.junit is not None:
         cli_files.save(args.junit, reporting.as_junit(report))
     if args.json is not None:
         cli_files.save(args.json, json.dumps(reporting.as_json(report, args.seed), indent=1) + "\n")
     if rehearsal is not None and rehearsal.error_message:
-        return report.code or EXIT_FAILURE  # The requested recording is incomplete.
-    return report.code
+        return report.exit_status or EXIT_FAILURE  # The requested recording is incomplete.
+    return report.exit_status
 
 
 def _rerun_command(args: argparse.Namespace) -> str:
@@ -513,8 +518,8 @@ For measurements, run the command 'pair full-mesh'.
 """
 
 
-def add_overlay(words: Commands) -> None:
-    command = words.add(
+def add_overlay(commands: Commands) -> None:
+    command = commands.add(
         "overlay", overlay, "Animate a gossip broadcast through 1,000 simulated peers"
     )
     command.add_argument(
@@ -536,7 +541,7 @@ def overlay(args: argparse.Namespace) -> int:
 async def _watch_overlay(args: argparse.Namespace) -> int:
     import os
 
-    from talk.pictures.animations import FilmError, simulate_overlay
+    from talk.pictures.animations import AnimationError, simulate_overlay
     from tui.draw.themes import initial_appearance
     from tui.terminal import can_draw
 
@@ -545,7 +550,7 @@ async def _watch_overlay(args: argparse.Namespace) -> int:
     warn("Simulating 1,000 peers; this takes a few seconds...")
     try:
         film = await simulate_overlay(args.seed)
-    except FilmError as error:
+    except AnimationError as error:
         raise CommandError(str(error), EXIT_FAILURE) from error
     from talk.stage.app import OverlayApp
 

@@ -20,7 +20,7 @@ from tui.dashboard.saving import is_device, replace_text
 
 if TYPE_CHECKING:
     from cluster.experiments.pairs.model import PairRecord
-    from talk.deck.lint import Complaint
+    from talk.deck.lint import LintWarning
     from talk.deck.model import Deck
     from talk.rehearsal import Rehearsal
     from talk.stage.app import StageApp
@@ -138,29 +138,29 @@ def print_keywords() -> int:
     return show(keyword_reference(MEASURES, {name: pair.do for name, pair in PAIRS.items()}))
 
 
-def print_slides(deck: Deck, start: int) -> int:
-    """Print the slides as plain text, starting at index `start`."""
+def print_slides(deck: Deck, start_index: int) -> int:
+    """Print the slides as plain text, starting at index `start_index`."""
     from talk.stage.painting import as_text
 
     width = min(TEXT_WIDTH, get_terminal_size().columns)
-    lines = [line for slide in deck.slides[start:] for line in as_text(slide, width)]
+    lines = [line for slide in deck.slides[start_index:] for line in as_text(slide, width)]
     return show([*lines, NO_TERMINAL_HINT])
 
 
-def lint_warnings(deck: Deck) -> list[Complaint]:
+def lint_warnings(deck: Deck) -> list[LintWarning]:
     """Return all lint warnings for a valid deck, sorted by file and line."""
-    from talk.deck.lint import Complaint, lint, presenterm_warnings
+    from talk.deck.lint import LintWarning, lint, presenterm_warnings
     from talk.deck.parser import read_deck_text
-    from talk.stage.painting import overflowing
+    from talk.stage.painting import overflow_warnings
 
     files = list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides)]))
-    warnings = [*lint(deck), *overflowing(deck)]
+    warnings = [*lint(deck), *overflow_warnings(deck)]
     if deck.fallback and not (Path(deck.path).parent / deck.fallback).exists():
         missing = (
             f"the fallback recording {deck.fallback} does not exist; create it with --rehearse "
             f"{deck.fallback}"
         )
-        warnings.append(Complaint(1, missing, "fallback", deck.path))
+        warnings.append(LintWarning(1, missing, "fallback", deck.path))
     warnings += [
         warning for path in files for warning in presenterm_warnings(read_deck_text(path), path)
     ]
@@ -224,13 +224,13 @@ def fallback_path(deck: Deck) -> Path:
     )
 
 
-def open_recorded_backend(deck: Deck, path: Path, *, real: bool) -> RecordedBackend:
+def open_recorded_backend(deck: Deck, path: Path, *, real_time: bool) -> RecordedBackend:
     """Open the recording that was given with `--from`. Raise `CommandError` if it's unusable."""
     from talk.stage.backend import TalkBackendError
     from talk.stage.recorded import open_recording
 
     try:
-        backend = open_recording(path, deck, real=real)
+        backend = open_recording(path, deck, real_time=real_time)
     except TalkBackendError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
     warn(backend.warning)

@@ -23,18 +23,18 @@ from msgspec.structs import replace
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
 from talk.deck.lint import strip_stage_directions
-from talk.deck.model import Live, Slide
+from talk.deck.model import Diagram, Slide
 from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
 from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
 from talk.notebook import render_notebook
-from talk.pictures.animations import ANIMATED_KINDS, FLOOD, KIND, Film, FilmPlayer, Flood
+from talk.pictures.animations import ANIMATED_KINDS, FLOOD, KIND, AnimationPlayer, Film, Flood
 from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
 from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, length_us
-from talk.pictures.slide import Playing, shows_recording, source_label
+from talk.pictures.slide import DiagramData, shows_recording, source_label
 from talk.report import summary_line
-from talk.stage.claims import Judgement, format_condition, format_measurement, mark_of
+from talk.stage.claims import ClaimResult, format_condition, format_measurement, mark_of
 from talk.stage.painting import StageScene, paint
 from talk.stage.performance import Performance
 from tui.cli.output import say
@@ -54,7 +54,7 @@ FRAMES: Final = 10
 class Shot(Struct, frozen=True):
     """The screenshot of a live diagram at one step of a slide."""
 
-    place: int
+    slide_index: int
     """Index of the slide in the deck."""
     step: int
     frames: tuple[str, ...]
@@ -72,21 +72,27 @@ class ShotCollector:
     """
 
     def __init__(
-        self, width: int, height: int, palette: Palette = "dark", *, zone_us: int = 0, seed: int = 1
+        self,
+        width: int,
+        height: int,
+        palette: Palette = "dark",
+        *,
+        utc_offset_us: int = 0,
+        seed: int = 1,
     ) -> None:
         self.film: Film = ()
         """The overlay animation, once it has been computed."""
         self.flood: Flood = ()
         self._size = width, height
         self._palette: Palette = palette
-        self._zone_us = zone_us
+        self._zone_us = utc_offset_us
         self._seed = seed
         self._scenes: list[tuple[int, StageScene]] = []
         self._clock = _TalkClock()
 
     def __call__(self, performance: Performance) -> None:
         stage = stage_scene(
-            performance, zone_us=self._zone_us, elapsed_s=self._clock.seconds(performance)
+            performance, utc_offset_us=self._zone_us, elapsed_s=self._clock.seconds(performance)
         )
         self._scenes.append((performance.director.place, stage))
 
@@ -116,27 +122,27 @@ class ShotCollector:
         for number in range(1, FRAMES + 1) if length else (FRAMES,):
             playing = replace(
                 stage.playing,
-                film=self.film,
-                flood=self.flood,
-                film_us=length * number // FRAMES,
+                traces=self.film,
+                pipelines=self.flood,
+                playback_us=length * number // FRAMES,
                 seed=self._seed,
             )
             yield replace(stage, playing=playing)
 
-    def _length_us(self, live: Live) -> int:
+    def _length_us(self, diagram: Diagram) -> int:
         """Return the length of a diagram's animation in microseconds, or 0 if the diagram is
         static.
         """
-        if live.kind not in ANIMATED_KINDS:
+        if diagram.kind not in ANIMATED_KINDS:
             return 0
-        if live.kind == KIND and live.subject == MESH:
+        if diagram.kind == KIND and diagram.subject == MESH:
             return DRAWN_US
-        if live.kind == KIND and not self.film:
+        if diagram.kind == KIND and not self.film:
             return 0
-        if live.kind == KIND:
-            shown = (self.film[WAVES.index(live.subject)],) if live.subject else self.film
+        if diagram.kind == KIND:
+            shown = (self.film[WAVES.index(diagram.subject)],) if diagram.subject else self.film
             return sum(map(length_us, shown)) - PAUSE_US
-        if live.kind == FLOOD:
+        if diagram.kind == FLOOD:
             return max((c.pulses[-1].at_us for c in self.flood), default=0) * SLOW_MOTION_FACTOR
         return QUIZ_US
 
@@ -146,8 +152,8 @@ def _diagram_only(stage: StageScene) -> StageScene:
     draws_claims = stage.live is not None and stage.live.kind == "bars"
     claims = stage.slide.claims if draws_claims else ()
     slide = replace(stage.slide, title="", subtitle="", blocks=(), claims=claims)
-    judgements = stage.judgements if draws_claims else ()
-    return replace(stage, slide=slide, caption="", judgements=judgements, following="")
+    judgements = stage.results if draws_claims else ()
+    return replace(stage, slide=slide, caption="", results=judgements, next_title="")
 
 
 def _without_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
@@ -189,10 +195,12 @@ class _TalkClock:
         return (self._before_us + self._slide_us) // 1_000_000
 
 
-def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 0) -> StageScene:
+def stage_scene(
+    performance: Performance, *, utc_offset_us: int = 0, elapsed_s: int = 0
+) -> StageScene:
     """Return a snapshot of the performance for rendering."""
     director, backend = performance.director, performance.backend
-    following = director.following
+    following = director.next_slide
     view, now = performance.displayed
     return StageScene(
         slide=director.slide,
@@ -204,13 +212,13 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
             own=False,
             frozen=director.frozen,
             motion=False,
-            zone_us=zone_us,
+            zone_us=utc_offset_us,
             source=ON_STAGE,
         ),
         live=director.live,
         caption=director.caption,
-        judgements=performance.judgements,
-        playing=Playing(
+        results=performance.results,
+        playing=DiagramData(
             tuple(performance.progress_messages),
             performance.played,
             beam=performance.beam.cluster.result,
@@ -227,12 +235,12 @@ def stage_scene(performance: Performance, *, zone_us: int = 0, elapsed_s: int = 
             cluster_recorded=not backend.makes,
             beam_recorded=bool(performance.beam.cluster.result.recorded),
         ),
-        beside=performance.beam.footer_note,
-        following=following.title if following is not None else "",
+        beam_status=performance.beam.footer_note,
+        next_title=following.title if following is not None else "",
         parts=performance.deck.parts,
         part=director.part,
         elapsed_s=elapsed_s,
-        late=director.late,
+        late=director.delay_warning,
     )
 
 
@@ -249,10 +257,10 @@ STATES: Final = {
 }
 
 
-def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = False) -> str:
+def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, with_notes: bool = False) -> str:
     """Return the HTML handout for a deck that has been checked.
 
-    If `notes` is true, the handout includes the speaker notes.
+    If `with_notes` is true, the handout includes the speaker notes.
     """
     style = files("talk.handout").joinpath("handout.css").read_text("utf-8")
     script = files("talk.handout").joinpath("handout.js").read_text("utf-8")
@@ -260,11 +268,11 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, notes: bool = 
     slides = [replace(each, slide=with_heading_as_title(each.slide)) for each in report.slides]
     introduction = _subtitle_html(deck.sub_title)
     if slides and slides[0].slide.number == 1 and slides[0].slide.title in ("", deck_title(deck)):
-        introduction = _content_html(slides.pop(0), shots, notes=notes)
+        introduction = _content_html(slides.pop(0), shots, with_notes=with_notes)
     if report.claims:
         summary = escape(f"{summary_line(report)}, seed {seed}")
         introduction += f'<p class="run">Measured when this page was exported: {summary}.</p>'
-    sections = [_section_html(slide, shots, notes=notes) for slide in slides]
+    sections = [_section_html(slide, shots, with_notes=with_notes) for slide in slides]
     return f"""\
 <!doctype html>
 <html lang="en">
@@ -315,26 +323,26 @@ def _contents_html(slides: Sequence[Slide]) -> str:
     return f'<nav id="contents"><h2>Contents</h2>{contents}</nav>\n' if slides else ""
 
 
-def _section_html(report: SlideReport, shots: Sequence[Shot], *, notes: bool) -> str:
+def _section_html(report: SlideReport, shots: Sequence[Shot], *, with_notes: bool) -> str:
     slide = report.slide
     anchor, heading = f"slide-{slide.number}", _heading(slide)
     part = f'<p class="part">{escape(slide.part)}</p>' if slide.part else ""
     return (
         f'<section id="{anchor}">{part}\n'
         f'<h2><a href="#{anchor}">{slide.number}.</a> {escape(heading)}</h2>\n'
-        f"{_content_html(report, shots, notes=notes)}"
+        f"{_content_html(report, shots, with_notes=with_notes)}"
         '<p class="top"><a href="#contents">Contents</a></p></section>\n'
     )
 
 
-def _content_html(report: SlideReport, shots: Sequence[Shot], *, notes: bool) -> str:
+def _content_html(report: SlideReport, shots: Sequence[Shot], *, with_notes: bool) -> str:
     slide = report.slide
-    spoken = strip_stage_directions(slide.notes) if notes else ""
+    spoken = strip_stage_directions(slide.notes) if with_notes else ""
     return "".join(
         (
             _subtitle_html(slide.subtitle),
             slide_text_html(slide),
-            *(_figure_html(shot) for shot in shots if shot.place == slide.number - 1),
+            *(_figure_html(shot) for shot in shots if shot.slide_index == slide.number - 1),
             _claims_html(report),
             footnotes_html(slide),
             f'<aside aria-label="Speaker notes">{notes_html(spoken)}</aside>\n' if spoken else "",
@@ -352,18 +360,18 @@ def _figure_html(shot: Shot) -> str:
     return f'<figure{kind}><div class="scroll">{"".join(shot.frames)}</div>{caption}</figure>\n'
 
 
-def _css_class(judgement: Judgement) -> str:
-    expected = judgement.claim.predicted and judgement.state == "held"
-    return "predicted" if expected else judgement.state
+def _css_class(result: ClaimResult) -> str:
+    expected = result.claim.predicted and result.state == "held"
+    return "predicted" if expected else result.state
 
 
 def _claims_html(report: SlideReport) -> str:
-    if not report.judgements:
+    if not report.results:
         return ""
     rows = [
         f'<tr class="{_css_class(j)}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
         f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(format_condition(j))}</td></tr>"
-        for j in report.judgements
+        for j in report.results
     ]
     head = "<tr><th></th><th>Claim</th><th>Measured</th><th>Expected</th></tr>"
     return table_html(head, rows, "claims")
@@ -385,13 +393,13 @@ class PageExport:
 
     def __init__(self, deck: Deck, args: argparse.Namespace) -> None:
         self._path: Path | None = args.export
-        self._films = FilmPlayer(args.seed)
+        self._films = AnimationPlayer(args.seed)
         self.collector: ShotCollector | None = None
         """The scene collector, or None unless an HTML page was requested."""
         if self._path is not None and not self._is_notebook:
             # A simulated cluster has its own calendar, so the local time zone doesn't apply to it.
             zone_us = localtime().tm_gmtoff * 1_000_000 if args.real else 0
-            self.collector = ShotCollector(*SIZE, "light", zone_us=zone_us, seed=args.seed)
+            self.collector = ShotCollector(*SIZE, "light", utc_offset_us=zone_us, seed=args.seed)
             self._films.begin(deck)
 
     @property
@@ -400,17 +408,17 @@ class PageExport:
 
     async def ready(self) -> None:
         if self.collector is not None:
-            self.collector.film, self.collector.flood = await self._films.made()
+            self.collector.film, self.collector.flood = await self._films.results()
 
-    def save(self, report: DeckReport, *, seed: int, notes: bool) -> None:
+    def save(self, report: DeckReport, *, seed: int, with_notes: bool) -> None:
         if self._is_notebook and self._path is not None:
-            content = render_notebook(report, seed=seed, notes=notes)
+            content = render_notebook(report, seed=seed, with_notes=with_notes)
             cli_files.save(self._path, content)
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:
             return
         shots = self.collector.shots()
-        content = page(report, shots, seed=seed, notes=notes)
+        content = page(report, shots, seed=seed, with_notes=with_notes)
         cli_files.save(self._path, content)
         counts = f"{len(report.slides)} slides, {len(shots)} diagrams"
         say(f"{self._path}: {counts}, {len(content) / 1e6:.1f} MB")

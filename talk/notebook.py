@@ -37,7 +37,7 @@ _SPECIAL: Final = re.compile(r"([\\`*_<>\[\]|])|^(#+ |[-+] |\d+[.)] )")
 _STYLED: Final[dict[Style, str]] = {"strong": "**", "em": "*", "code": "`", "strike": "~~"}
 
 
-def render_notebook(report: DeckReport, *, seed: int, notes: bool = False) -> str:
+def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) -> str:
     """Return the contents of the `.livemd` notebook for a checked deck."""
     deck = report.deck
     project = _find_mix_project(block for slide in deck.slides for block in slide.blocks)
@@ -53,7 +53,7 @@ def render_notebook(report: DeckReport, *, seed: int, notes: bool = False) -> st
     used_scripts: set[Path] = set()
     for slide in report.slides:
         if not _is_generated_title(slide.slide):
-            parts += _slide_parts(slide, used_scripts, notes=notes)
+            parts += _slide_parts(slide, used_scripts, with_notes=with_notes)
     if project is not None and (project / "MEASURED.md").exists():
         parts.append(_demote_headings((project / "MEASURED.md").read_text("utf-8")))
     return "\n\n".join(part for part in parts if part) + "\n"
@@ -107,10 +107,12 @@ def _demote_headings(text: str) -> str:
 
 def _is_generated_title(slide: Slide) -> bool:
     """Return whether a slide was generated from the front matter, which is on line 1."""
-    return slide.middle and slide.line == 1
+    return slide.centred and slide.line == 1
 
 
-def _slide_parts(report: SlideReport, used_scripts: set[Path], *, notes: bool) -> Iterator[str]:
+def _slide_parts(
+    report: SlideReport, used_scripts: set[Path], *, with_notes: bool
+) -> Iterator[str]:
     slide = with_heading_as_title(report.slide)
     yield f"## {slide.title or f'Slide {slide.number}'}"
     yield _escape(slide.subtitle)
@@ -128,7 +130,7 @@ def _slide_parts(report: SlideReport, used_scripts: set[Path], *, notes: bool) -
             yield _code_cell(cell.read_text("utf-8"))
     yield "\n".join(items)
     yield _claims_table(report)
-    yield strip_stage_directions(slide.notes) if notes else ""
+    yield strip_stage_directions(slide.notes) if with_notes else ""
 
 
 def _format_block(block: Block) -> str:
@@ -182,9 +184,9 @@ def _format_table(rows: Sequence[Sequence[str]]) -> str:
 
 
 def _claims_table(report: SlideReport) -> str:
-    if not report.judgements:
+    if not report.results:
         return ""
     rows = [
-        (mark_of(j), j.text, format_measurement(j), format_condition(j)) for j in report.judgements
+        (mark_of(j), j.text, format_measurement(j), format_condition(j)) for j in report.results
     ]
     return _format_table([("", "claim", "measured", "expected"), *rows])

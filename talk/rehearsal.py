@@ -70,10 +70,10 @@ class TalkTimings(Struct, frozen=True):
         durations = [timing.slides[name] for timing in self.timings if name in timing.slides]
         return median(durations) if durations else None
 
-    def claim_seconds(self, claim: str, most: int = 5) -> tuple[float, ...]:
+    def claim_seconds(self, claim: str, limit: int = 5) -> tuple[float, ...]:
         """Return the seconds that a claim took to become true in recent rehearsals, oldest first."""
         durations = [timing.claims[claim] for timing in self.timings if claim in timing.claims]
-        return tuple(durations[-most:])
+        return tuple(durations[-limit:])
 
 
 UNKNOWN: Final = TalkTimings()
@@ -194,13 +194,13 @@ class Rehearsal:
     def played(self, record: PairRecord) -> None:
         self._pairs[record.name] = record
 
-    def left(self, shown: SlideOutcome) -> None:
-        name = self._slide_names[shown.place]
+    def left(self, outcome: SlideOutcome) -> None:
+        name = self._slide_names[outcome.slide_index]
         self._slides[name] = self._slides.get(name, 0.0) + self._clock() - self._slide_started_s
-        for judgement in shown.judgements:
+        for judgement in outcome.results:
             if judgement.state == "held" and judgement.claim.when == "within":
                 self._claims[judgement.text] = (judgement.at - judgement.since) / 1e6
-        self._mark(LEFT, shown.left)
+        self._mark(LEFT, outcome.left)
 
     def _mark(self, label: str, now: int) -> None:
         self._write(lambda: self._recorder.note(label, KIND, now))

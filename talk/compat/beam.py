@@ -97,7 +97,7 @@ class Beam:
             await self._measure("stop", "b2", signal.SIGSTOP, STOP_WITHIN_S)
             self._report(state="done")
         except (BeamError, OSError) as error:
-            self._report(state="failed", trouble=str(error))
+            self._report(state="failed", error=str(error))
         finally:
             for process in self._processes.values():
                 send_signal(process, signal.SIGKILL)

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from talk.deck.grammar.tokens import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.model import Block
 
 HIGHLIGHT_STEPS_MAX: Final = 50
@@ -45,10 +45,10 @@ def apply_attributes(source: DeckSource, block: Block, info: str) -> Block:
         elif attribute.startswith("{"):
             block = replace(block, highlights=_parse_highlights(source, block, attribute))
         elif attribute.startswith(_EXECUTING):
-            message = f"{shown(attribute)} is ignored, because masterless never runs a deck's code"
+            message = f"{quote(attribute)} is ignored, because masterless never runs a deck's code"
             source.warn(block.line, message)
         elif attribute not in _STYLING:
-            source.warn(block.line, f"the attribute {shown(attribute)} is not supported")
+            source.warn(block.line, f"the attribute {quote(attribute)} is not supported")
     return block
 
 
@@ -64,12 +64,12 @@ def _parse_highlights(source: DeckSource, block: Block, text: str) -> tuple[tupl
             match = _RANGE.fullmatch(part)
             first, last = (int(match[1]), int(match[2] or match[1])) if match else (0, 0)
             if not 1 <= first <= last:
-                message = f"the highlight {shown(text)} is ignored; write it as in {{1-3|5,7|all}}"
+                message = f"the highlight {quote(text)} is ignored; write it as in {{1-3|5,7|all}}"
                 source.warn(block.line, message)
                 return ()
             if last > line_count:
                 message = (
-                    f"{shown(text)} goes beyond the last line of this block, line {line_count}"
+                    f"{quote(text)} goes beyond the last line of this block, line {line_count}"
                 )
                 source.warn(block.line, message)
             numbers.update(range(first, min(last, line_count) + 1))

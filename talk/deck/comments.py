@@ -14,7 +14,7 @@ from typing import Any, Final, TypeGuard
 import yaml
 from msgspec import Struct
 
-from talk.deck.grammar.tokens import DeckSource, shown, suggest_keyword
+from talk.deck.grammar.tokens import DeckSource, quote, suggest_keyword
 from talk.deck.limits import ALIAS_GROWTH_MAX, CONTROL_CHARACTER, DEPTH_MAX, MISTAKES_MAX
 
 COMMANDS: Final = (
@@ -84,47 +84,47 @@ class DeckSetting(Struct, frozen=True):
 
 
 def parse_comment(
-    source: DeckSource, text: str, line: int, going_on: ErrorCollector = nullcontext
+    source: DeckSource, text: str, line: int, collect_errors: ErrorCollector = nullcontext
 ) -> list[DeckCommand | DeckSetting]:
     """Parse an HTML comment that starts on `line` into commands and settings."""
     body = text.strip()
     if not body.startswith("<!--"):
-        raise source.error(line, f"HTML is not supported: {shown(body)}; use Markdown")
+        raise source.error(line, f"HTML is not supported: {quote(body)}; use Markdown")
     inside, end, after = body[4:].partition("-->")
     if not end:
         raise source.error(line, "this comment is never closed; close it with -->")
     if after.strip():
         raise source.error(
             line + (body[:4] + inside).count("\n"),
-            f"a comment cannot share a line with other text; move {shown(after)} to the next line",
+            f"a comment cannot share a line with other text; move {quote(after)} to the next line",
         )
     content = inside.strip()
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
     if "\n" not in content:
-        return _parse_single_line(source, content, first, going_on)
+        return _parse_single_line(source, content, first, collect_errors)
     if content.startswith(("talk:", "speaker_note:")):
-        return _parse_command(source, content, first, going_on)
+        return _parse_command(source, content, first, collect_errors)
     return []
 
 
 def parse_front_matter(
-    source: DeckSource, text: str, going_on: ErrorCollector = nullcontext
+    source: DeckSource, text: str, collect_errors: ErrorCollector = nullcontext
 ) -> list[DeckSetting]:
     """Parse the settings in a deck's YAML front matter."""
     known = (*FRONT_MATTER_KEYS, *IGNORED_FRONT_MATTER_KEYS)
     settings: list[DeckSetting] = []
-    for key, value, line in _load_entries(source, text, 2, "front matter", loose=True):
+    for key, value, line in _load_entries(source, text, 2, "front matter", top_level=True):
         if key not in known:
             hint = _typo_hint(source, key, known)
-            source.warn(line, f"the front matter key {shown(key)} is ignored{hint}")
+            source.warn(line, f"the front matter key {quote(key)} is ignored{hint}")
         elif key in FRONT_MATTER_KEYS and not (isinstance(value, str) or _is_string_list(value)):
             source.warn(line, f"{key} is ignored, because it is not a single value")
         else:
-            with going_on():
+            with collect_errors():
                 settings += _parse_setting(source, key, value, line)
         for option in value if key == "options" and _is_map(value) else ():
             if option not in SUPPORTED_OPTIONS:
-                source.warn(line, f"the option {shown(str(option))} is not supported")
+                source.warn(line, f"the option {quote(str(option))} is not supported")
     return settings
 
 
@@ -154,7 +154,7 @@ def _parse_command(
         return [DeckCommand("talk", line=line, one_line="\n" not in content), *talk]
     if name not in COMMANDS and name not in IGNORED_COMMANDS:
         hint = _typo_hint(source, name, (*COMMANDS, "talk"))
-        source.warn(line, f"the comment {shown(content)} is not a command and is ignored{hint}")
+        source.warn(line, f"the comment {quote(content)} is not a command and is ignored{hint}")
         return []
     if name in IGNORED_COMMANDS:
         return []
@@ -190,38 +190,38 @@ def parse_settings(
     source: DeckSource,
     text: str,
     line: int,
-    what: str,
+    section: str,
     known: Sequence[str],
-    going_on: ErrorCollector,
+    collect_errors: ErrorCollector,
     *,
-    loose: bool = False,
+    top_level: bool = False,
 ) -> list[DeckSetting]:
     """Parse a YAML mapping into settings, and reject keys that aren't in `known`.
 
-    By default, the settings are read from under the key that `what` names. If `loose` is set, they
+    By default, the settings are read from under the key that `section` names. If `top_level` is set, they
     are read from the top level.
     """
     settings: list[DeckSetting] = []
-    for key, value, line_number in _load_entries(source, text, line, what, loose=loose):
-        with going_on():
+    for key, value, line_number in _load_entries(source, text, line, section, top_level=top_level):
+        with collect_errors():
             if key not in known:
                 hint = suggest_keyword(key, known)
-                raise source.error(line_number, f"unknown {what} setting {shown(key)}; {hint}")
+                raise source.error(line_number, f"unknown {section} setting {quote(key)}; {hint}")
             settings += _parse_setting(source, key, value, line_number)
     return settings
 
 
 def _load_entries(
-    source: DeckSource, text: str, line: int, what: str, *, loose: bool
+    source: DeckSource, text: str, line: int, section: str, *, top_level: bool
 ) -> list[tuple[str, object, int]]:
     """Return the key, the value and the line number of each entry in a YAML mapping."""
     document = _load_yaml(source, text, line)
-    loaded = document if loose or not _is_map(document) else document.get(what)
+    loaded = document if top_level or not _is_map(document) else document.get(section)
     if loaded in ("", None):
         return []
     if not _is_map(loaded):
         raise source.error(
-            line, f"{what} must contain `key: value` pairs, not {shown(str(loaded))}"
+            line, f"{section} must contain `key: value` pairs, not {quote(str(loaded))}"
         )
     return [
         (str(key), value, line + _key_line_offset(text, str(key))) for key, value in loaded.items()
@@ -239,7 +239,7 @@ def _parse_setting(
         return [DeckSetting(key, [f"{name}={on}" for name, on in value.items()], line_number)]
     if key in IGNORED_FRONT_MATTER_KEYS:
         return []
-    raise source.error(line_number, f"{key} must be a single value, not {shown(str(value))}")
+    raise source.error(line_number, f"{key} must be a single value, not {quote(str(value))}")
 
 
 def _key_line_offset(text: str, key: str) -> int:
@@ -312,7 +312,7 @@ def _load_yaml(source: DeckSource, text: str, line: int) -> object:
         ValueError,
         OverflowError,
     ):  # `chr` rejects an escape that is too large.
-        raise source.error(line, f"invalid YAML: {shown(text)}") from None
+        raise source.error(line, f"invalid YAML: {quote(text)}") from None
 
 
 def _is_map(value: object) -> TypeGuard[Mapping[object, object]]:

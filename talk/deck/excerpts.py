@@ -25,25 +25,25 @@ _HINT_LINES_MAX: Final = 2_000
 """Maximum number of lines to search when suggesting a similar prefix."""
 
 
-class CutError(Exception):
+class ExcerptError(Exception):
     """Raised if a requested excerpt of a source file doesn't exist or is ambiguous.
 
     The caller puts the file name before the message, as in "app.py has 10 lines, ...".
     """
 
 
-def extract_block(text: str, begins: str) -> tuple[str, ...]:
-    """Return the block of source code whose first line starts with the text `begins`.
+def extract_block(text: str, first_line: str) -> tuple[str, ...]:
+    """Return the block of source code whose first line starts with the text `first_line`.
 
-    Raise `CutError` if no line or more than one line matches.
+    Raise `ExcerptError` if no line or more than one line matches.
     """
     lines = text.expandtabs(4).splitlines()
-    prefix = _normalize_spaces(begins)
+    prefix = _normalize_spaces(first_line)
     matches = [
         index for index, line in enumerate(lines) if _normalize_spaces(line).startswith(prefix)
     ]
     if len(matches) != 1:
-        raise CutError(_describe_mismatch(lines, begins.strip(), matches))
+        raise ExcerptError(_describe_mismatch(lines, first_line.strip(), matches))
     first = matches[0]
     last = _find_block_end(lines, first)
     return _dedent(lines[first : last + 1])
@@ -53,12 +53,12 @@ def extract_lines(text: str, first: int, last: int) -> tuple[str, ...]:
     """Return the lines from `first` to `last`, counted from 1. A `last` of 0 means the end of the
     text.
 
-    Raise `CutError` if the range is invalid.
+    Raise `ExcerptError` if the range is invalid.
     """
     lines = text.expandtabs(4).splitlines()
     last = last or len(lines)
     if not 1 <= first <= last <= len(lines):
-        raise CutError(f"has {len(lines)} lines, so the range {first} to {last} is invalid")
+        raise ExcerptError(f"has {len(lines)} lines, so the range {first} to {last} is invalid")
     return _dedent(lines[first - 1 : last])
 
 
@@ -104,19 +104,19 @@ def _dedent(lines: Sequence[str]) -> tuple[str, ...]:
     return tuple(line[margin:].rstrip() for line in lines)
 
 
-def _describe_mismatch(lines: Sequence[str], begins: str, matches: Sequence[int]) -> str:
+def _describe_mismatch(lines: Sequence[str], first_line: str, matches: Sequence[int]) -> str:
     if matches:
         line_numbers = ", ".join(str(index + 1) for index in matches[:5])
         return (
-            f"has {len(matches)} lines that begin with “{_truncate(begins)}” ({line_numbers}); use a "
+            f"has {len(matches)} lines that begin with “{_truncate(first_line)}” ({line_numbers}); use a "
             "longer prefix"
         )
-    start = begins[:QUOTED_CHARS_MAX]
+    start = first_line[:QUOTED_CHARS_MAX]
     texts = (line.strip() for line in lines[:_HINT_LINES_MAX])
     lines_by_prefix = {text[: max(len(start), 8)]: text for text in texts if text}
     similar = get_close_matches(start, lines_by_prefix, n=1, cutoff=0.6)
     hint = f"; did you mean “{_truncate(lines_by_prefix[similar[0]])}”?" if similar else ""
-    return f"has no line that begins with “{_truncate(begins)}”{hint}"
+    return f"has no line that begins with “{_truncate(first_line)}”{hint}"
 
 
 def _truncate(text: str) -> str:

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from markdown_it.tree import SyntaxTreeNode
 
-from talk.deck.grammar.tokens import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.limits import replace_controls
 from talk.deck.model import Run, Style
 
@@ -101,7 +101,7 @@ class InlineText:
         elif not _HTML_TAGS.fullmatch(name):
             self._add_text(" ".join(html.split()), style, url)
         elif not html.startswith("</"):
-            self._source.warn(self._line, f"HTML is not supported; {shown(html)} is ignored")
+            self._source.warn(self._line, f"HTML is not supported; {quote(html)} is ignored")
 
 
 def footnote_mark(node: SyntaxTreeNode) -> str:

@@ -20,21 +20,21 @@ from cluster.faults import FAULTS
 from talk.deck.code_attributes import split_info
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
 from talk.deck.grammar.conditions import node_number
-from talk.deck.grammar.tokens import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.inline import RawHtml
 from talk.deck.markdown import CONTROL_LANGUAGES, FILE, line_of, parse, parse_content
 from talk.deck.model import (
     Act,
+    ClusterSpec,
     Deck,
     DeckClaim,
-    Need,
     Predicate,
     Say,
     Slide,
     Wait,
+    diagrams_of,
     is_in_main_sequence,
     line_text,
-    pictures_of,
     slide_actions,
 )
 from talk.pictures.code import lexer_of
@@ -55,28 +55,30 @@ Kind = Literal[
 ]  # fmt: skip
 
 
-class Complaint(Struct, frozen=True):
+class LintWarning(Struct, frozen=True):
     """A lint warning about one line of a deck."""
 
     line: int
-    sentence: str
+    message: str
     kind: Kind
     path: str = ""
     """Path of the file that contains the line."""
 
     def __str__(self) -> str:
-        return f"{self.path}:{self.line}: {self.sentence}"
+        return f"{self.path}:{self.line}: {self.message}"
 
 
-def lint(deck: Deck) -> list[Complaint]:
+def lint(deck: Deck) -> list[LintWarning]:
     """Return a deck's lint warnings: first those about the whole deck, then those for each slide."""
     warnings = [
         replace(warning, path=deck.path)
         for warning in (*_check_duration(deck), *_check_fallback(deck))
     ]
-    warnings += [Complaint(item.line, item.message, "ignored", item.path) for item in deck.warnings]
+    warnings += [
+        LintWarning(item.line, item.message, "ignored", item.path) for item in deck.warnings
+    ]
     actions: list[Act] = []
-    need = Need()
+    need = ClusterSpec()
     for slide in deck.slides:
         if slide.need is not None:
             actions, need = [], slide.need
@@ -91,18 +93,18 @@ def lint(deck: Deck) -> list[Complaint]:
 # --- slide text ------------------------------------------------------------------------------------
 
 
-def _check_empty(slide: Slide) -> Iterator[Complaint]:
-    if not (slide.title or slide.blocks or pictures_of(slide)):
-        yield Complaint(slide.line, "this slide is empty", "empty")
+def _check_empty(slide: Slide) -> Iterator[LintWarning]:
+    if not (slide.title or slide.blocks or diagrams_of(slide)):
+        yield LintWarning(slide.line, "this slide is empty", "empty")
     if slide.steps and slide.steps > max((block.last_step for block in slide.blocks), default=0):
-        yield Complaint(
+        yield LintWarning(
             slide.line, "the last pause on this slide reveals nothing; remove it", "empty"
         )
 
 
-def _check_word_count(slide: Slide) -> Iterator[Complaint]:
-    pictures = pictures_of(slide)
-    if all(live.place == "whole" for live in pictures) and not slide.lives:
+def _check_word_count(slide: Slide) -> Iterator[LintWarning]:
+    pictures = diagrams_of(slide)
+    if all(live.place == "whole" for live in pictures) and not slide.diagrams:
         return
     beside = [
         block for block in slide.blocks if not (slide.alternates_code and block.kind == "code")
@@ -110,14 +112,14 @@ def _check_word_count(slide: Slide) -> Iterator[Complaint]:
     count = sum(len(line_text(line).split()) for block in beside for line in block.lines)
     count += sum(len(cell.split()) for block in beside for row in block.rows for cell in row)
     if count > WORDS_MAX:
-        yield Complaint(
+        yield LintWarning(
             slide.line,
             f"{count} words beside a live diagram are too many to read; use at most {WORDS_MAX}",
             "words",
         )
-    if slide.lives and slide.lives[0].place == "whole" and slide.blocks:
+    if slide.diagrams and slide.diagrams[0].place == "whole" and slide.blocks:
         line = slide.blocks[0].line
-        yield Complaint(
+        yield LintWarning(
             line, "a full-screen diagram leaves no space for text; use place=below", "words"
         )
 
@@ -166,26 +168,26 @@ def speaking_time_summary(deck: Deck) -> str:
     return f"{summary}; longer than planned: {', '.join(overlong)}" if overlong else summary
 
 
-def _check_notes(slide: Slide) -> Iterator[Complaint]:
-    if slide.number > 1 and not slide.notes and not slide.still:
+def _check_notes(slide: Slide) -> Iterator[LintWarning]:
+    if slide.number > 1 and not slide.notes and not slide.skipped:
         message = "this slide has no speaker notes; add <!-- speaker_note: what to say -->"
-        yield Complaint(slide.line, message, "note")
+        yield LintWarning(slide.line, message, "note")
 
 
-def _check_slide_plan(slide: Slide) -> Iterator[Complaint]:
+def _check_slide_plan(slide: Slide) -> Iterator[LintWarning]:
     if is_in_main_sequence(slide) and not slide.seconds:
         key = "intro" if slide.number == 1 and slide.line == 1 else "plan"
-        yield Complaint(
+        yield LintWarning(
             slide.line, f"this slide has no planned duration; add talk: {{{key}: 60s}}", "plan"
         )
 
 
-def _check_duration(deck: Deck) -> Iterator[Complaint]:
+def _check_duration(deck: Deck) -> Iterator[LintWarning]:
     planned = sum(slide.seconds for slide in deck.slides if is_in_main_sequence(slide))
     if not deck.seconds:
-        yield Complaint(1, "this talk has no duration; add talk: {duration: 45min}", "plan")
+        yield LintWarning(1, "this talk has no duration; add talk: {duration: 45min}", "plan")
     elif planned > deck.seconds:
-        yield Complaint(
+        yield LintWarning(
             1,
             f"the slides are planned for {planned / 60:.1f} minutes, but the talk's "
             f"duration is {deck.seconds / 60:.1f} minutes",
@@ -193,45 +195,45 @@ def _check_duration(deck: Deck) -> Iterator[Complaint]:
         )
 
 
-def _check_standalone_slide(slide: Slide) -> Iterator[Complaint]:
+def _check_standalone_slide(slide: Slide) -> Iterator[LintWarning]:
     if (slide.question or slide.appendix) and slide.cues and slide.need is None:
         message = (
             "a question or appendix slide must specify its cluster; add a line such as `start "
             "nodes=5`"
         )
-        yield Complaint(slide.cues[0].line, message, "alone")
+        yield LintWarning(slide.cues[0].line, message, "alone")
 
 
 # --- cues and claims -------------------------------------------------------------------------------
 
 
-def _check_fallback(deck: Deck) -> Iterator[Complaint]:
+def _check_fallback(deck: Deck) -> Iterator[LintWarning]:
     waiting = [slide for slide in deck.slides if any(_wait_steps(slide))]
     if waiting and not deck.fallback:
         numbers = ", ".join(str(slide.number) for slide in waiting)
         message = f"there is no fallback if a wait times out on slide {numbers}; specify a recording with talk: {{fallback: x.rec}}"
-        yield Complaint(1, message, "fallback")
+        yield LintWarning(1, message, "fallback")
 
 
 def _wait_steps(slide: Slide) -> Iterator[Wait]:
     return (step for cue in slide.cues for step in cue.steps if isinstance(step, Wait))
 
 
-def _check_cues(slide: Slide) -> Iterator[Complaint]:
+def _check_cues(slide: Slide) -> Iterator[LintWarning]:
     entering = [cue for cue in slide.cues if cue.trigger.kind == "enter"]
     for cue in entering[1:]:
         message = "two cues start on entering this slide and would run at the same time; merge them"
-        yield Complaint(cue.line, message, "unreachable")
+        yield LintWarning(cue.line, message, "unreachable")
     for cue in slide.cues:
         for before, step in zip(cue.steps, cue.steps[1:], strict=False):
             if isinstance(step, Say) and isinstance(before, Say):
                 message = (
                     "this caption immediately replaces the previous one; add a wait between them"
                 )
-                yield Complaint(step.line, message, "unreachable")
+                yield LintWarning(step.line, message, "unreachable")
 
 
-def _check_claims(slide: Slide) -> Iterator[Complaint]:
+def _check_claims(slide: Slide) -> Iterator[LintWarning]:
     names = {cue.alias for cue in slide.cues if cue.alias}
     played = {act.args[0] for act in slide_actions(slide) if act.verb == "play" and act.args}
     for claim in slide.claims:
@@ -241,24 +243,24 @@ def _check_claims(slide: Slide) -> Iterator[Complaint]:
                     f"this slide never runs the experiment {claim.pair}; add `play "
                     f"{claim.pair}` to a cue"
                 )
-                yield Complaint(claim.line, message, "undecided")
+                yield LintWarning(claim.line, message, "undecided")
         elif claim.when == "at" and claim.alias == "end" and not slide.cues:
             message = "this `at end` claim cannot be evaluated, because the slide has no cues"
-            yield Complaint(claim.line, message, "undecided")
+            yield LintWarning(claim.line, message, "undecided")
         elif claim.alias and claim.alias != "end" and claim.alias not in names:
             message = (
                 f"this claim cannot be evaluated, because the slide has no cue named {claim.alias}"
             )
-            yield Complaint(claim.line, message, "undecided")
+            yield LintWarning(claim.line, message, "undecided")
         elif claim.when == "within" and not slide.cues:
             message = "this claim has a deadline, but the slide has no cue that could make it true"
-            yield Complaint(claim.line, message, "undecided")
+            yield LintWarning(claim.line, message, "undecided")
         elif claim.when == "within" and _is_trivial_agreement(slide, claim):
             message = (
                 "this claim holds trivially, because the nodes still agree until they "
                 "detect the fault; claim what they detect, or use `at end`"
             )
-            yield Complaint(claim.line, message, "undecided")
+            yield LintWarning(claim.line, message, "undecided")
 
 
 def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
@@ -279,7 +281,9 @@ def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
     return first is not None and first.verb in FAULTS and FAULTS[first.verb].silencing
 
 
-def _check_trigger_nodes(slide: Slide, actions: list[Act], need: Need) -> Iterator[Complaint]:
+def _check_trigger_nodes(
+    slide: Slide, actions: list[Act], spec: ClusterSpec
+) -> Iterator[LintWarning]:
     """Yield a warning for each scripted cue that might never start.
 
     Such a cue waits for a condition on a node, but no action affects that node.
@@ -291,11 +295,11 @@ def _check_trigger_nodes(slide: Slide, actions: list[Act], need: Need) -> Iterat
         for name in _node_arguments(condition) if condition and not affects_all_nodes else ():
             if (
                 name not in touched
-                and node_number(name) <= need.nodes
+                and node_number(name) <= spec.nodes
                 and _requires_event(condition)
             ):
                 message = f"this cue waits for a change in {name}, but no action affects that node"
-                yield Complaint(cue.line, message, "unreachable")
+                yield LintWarning(cue.line, message, "unreachable")
 
 
 def _node_arguments(condition: Predicate | None) -> Iterator[str]:
@@ -310,7 +314,7 @@ def _requires_event(condition: Predicate | None) -> bool:
     return condition is not None and condition.relation in (">", ">=", "=") and condition.bound != 0
 
 
-def _check_languages(slide: Slide) -> Iterator[Complaint]:
+def _check_languages(slide: Slide) -> Iterator[LintWarning]:
     """Yield a warning for each misspelled code block language.
 
     A typo such as `life` for `live` would otherwise silently display the block as code.
@@ -320,8 +324,8 @@ def _check_languages(slide: Slide) -> Iterator[Complaint]:
             block_types = get_close_matches(block.language, (*CONTROL_LANGUAGES, FILE), n=1)
             similar = block_types or get_close_matches(block.language, _known_languages(), n=1)
             if similar:
-                message = f"unknown language {shown(block.language)}; did you mean {similar[0]}?"
-                yield Complaint(block.line, message, "language")
+                message = f"unknown language {quote(block.language)}; did you mean {similar[0]}?"
+                yield LintWarning(block.line, message, "language")
 
 
 def _known_languages() -> list[str]:
@@ -352,7 +356,7 @@ CHECKS: Final = (
 SHORTHAND = "end_slide_shorthand"
 
 
-def presenterm_warnings(text: str, path: str) -> list[Complaint]:
+def presenterm_warnings(text: str, path: str) -> list[LintWarning]:
     """Return warnings about syntax that presenterm rejects or displays differently. The text must
     be a valid deck.
     """
@@ -372,7 +376,7 @@ def presenterm_warnings(text: str, path: str) -> list[Complaint]:
 
 def _check_presenterm_syntax(
     source: DeckSource, node: SyntaxTreeNode, *, shorthand: bool
-) -> Iterator[Complaint]:
+) -> Iterator[LintWarning]:
     line = line_of(node)
     match node.type:
         case "html_block":
@@ -382,12 +386,12 @@ def _check_presenterm_syntax(
                     message = (
                         "presenterm treats this comment as a command; put each key on its own line"
                     )
-                    yield Complaint(item.line, message, "presenterm", source.path)
+                    yield LintWarning(item.line, message, "presenterm", source.path)
         case "hr" if not shorthand:
             message = f"presenterm draws a horizontal line here; write <!-- end_slide -->, or set `options: {{{SHORTHAND}: true}}` in the front matter"
-            yield Complaint(line, message, "presenterm", source.path)
+            yield LintWarning(line, message, "presenterm", source.path)
         case "fence" if any(word[0] not in "+{" for word in split_info(node.info)[1]):
-            message = f"presenterm might reject {shown(node.info)}; write only the language"
-            yield Complaint(line, message, "presenterm", source.path)
+            message = f"presenterm might reject {quote(node.info)}; write only the language"
+            yield LintWarning(line, message, "presenterm", source.path)
         case _:
             pass

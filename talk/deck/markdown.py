@@ -15,7 +15,7 @@ from mdit_py_plugins.front_matter import front_matter_plugin
 from msgspec.structs import replace
 
 from talk.deck.code_attributes import apply_attributes, split_info
-from talk.deck.grammar.tokens import DeckSource, shown
+from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
 from talk.deck.limits import (
     DEPTH_MAX,
@@ -113,7 +113,7 @@ def _html_content(source: DeckSource, html: str, line: int, depth: int) -> list[
         content.append(RawHtml(comment + end, line))
         line += comment.count("\n")
     if re.match(r"\s*<(style|script)\b", html, re.IGNORECASE):
-        source.warn(line, f"HTML is not supported; {shown(html.split()[0])} is ignored")
+        source.warn(line, f"HTML is not supported; {quote(html.split()[0])} is ignored")
     elif html.strip():
         text = _text_content(source, _parse_inline(html, line), "text", depth, line)
         content += [item for item in text if isinstance(item, RawHtml) or item.lines]
@@ -198,7 +198,7 @@ def _code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
 
 
 def _quote_node(node: SyntaxTreeNode) -> str:
-    return shown(node.content or node.type.replace("_", " "))
+    return quote(node.content or node.type.replace("_", " "))
 
 
 class _CountedTokens(list[Token]):

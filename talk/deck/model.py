@@ -84,7 +84,7 @@ class Block(Struct, frozen=True):
 Place = Literal["right", "below", "whole"]
 
 
-class Live(Struct, frozen=True):
+class Diagram(Struct, frozen=True):
     """A live diagram on a slide, such as `ring`, `matrix`, `pair two-masters` or `overlay calm`."""
 
     kind: str
@@ -210,7 +210,7 @@ class Show(Struct, frozen=True, tag="show"):
     hides the diagram.
     """
 
-    live: Live | None
+    live: Diagram | None
     line: int = 0
 
 
@@ -245,7 +245,7 @@ class Cue(Struct, frozen=True):
     line: int = 0
 
 
-class Need(Struct, frozen=True):
+class ClusterSpec(Struct, frozen=True):
     """The cluster that a slide requires. Consecutive slides with equal requirements can share a
     cluster.
     """
@@ -258,7 +258,7 @@ class Need(Struct, frozen=True):
     """Whether to start a new cluster even if the running cluster matches."""
     line: int = 0
 
-    def same_as(self, other: Need) -> bool:
+    def matches(self, other: ClusterSpec) -> bool:
         shape = (self.nodes, self.architecture, self.rooms, self.answers_per_s)
         return shape == (other.nodes, other.architecture, other.rooms, other.answers_per_s)
 
@@ -274,12 +274,12 @@ class Slide(Struct, frozen=True):
     blocks: tuple[Block, ...] = ()
     steps: int = 0
     """Number of pauses and highlight changes on the slide."""
-    lives: tuple[Live, ...] = ()
+    diagrams: tuple[Diagram, ...] = ()
     """The slide's live diagrams. The first is displayed when the slide is entered."""
     cues: tuple[Cue, ...] = ()
     claims: tuple[DeckClaim, ...] = ()
     notes: str = ""
-    need: Need | None = None
+    need: ClusterSpec | None = None
     """The required cluster, or None to continue with the running cluster."""
     stage: int = 0
     """Number of the part of the talk that this slide starts (1 to 7), or 0 if it continues the
@@ -291,11 +291,11 @@ class Slide(Struct, frozen=True):
     """
     appendix: bool = False
     """Whether the slide is in the appendix, which is displayed only on request."""
-    middle: bool = False
+    centred: bool = False
     """Whether the text is centered on the screen."""
     seconds: float = 0.0
     """Planned duration of the slide in seconds, or 0 if there is no plan."""
-    still: bool = False
+    skipped: bool = False
     """Whether the slide is skipped because of a `skip_slide` command."""
     line: int = 0
     columns: tuple[int, int] = (1, 1)
@@ -315,19 +315,19 @@ class Slide(Struct, frozen=True):
         shows = any(isinstance(step, Show) for cue in self.cues for step in cue.steps)
         return shows and any(block.kind == "code" for block in self.blocks)
 
-    def shows_code_before(self, live: Live) -> bool:
-        """Return whether the slide's code has been displayed by the time the diagram `live`
+    def shows_code_before(self, diagram: Diagram) -> bool:
+        """Return whether the slide's code has been displayed by the time `diagram`
         appears.
 
         If a slide starts with a diagram, its code isn't displayed until a `hide` step runs.
         """
         steps = [step.live for cue in self.cues for step in cue.steps if isinstance(step, Show)]
-        return live in steps and (not self.lives or None in steps[: steps.index(live)])
+        return diagram in steps and (not self.diagrams or None in steps[: steps.index(diagram)])
 
     @property
     def is_static(self) -> bool:
         """Whether the slide has only static content and so doesn't need a cluster."""
-        return not (self.lives or self.cues or self.claims)
+        return not (self.diagrams or self.cues or self.claims)
 
 
 def slide_actions(slide: Slide) -> list[Act]:
@@ -335,10 +335,10 @@ def slide_actions(slide: Slide) -> list[Act]:
     return [step for cue in slide.cues for step in cue.steps if isinstance(step, Act)]
 
 
-def pictures_of(slide: Slide) -> tuple[Live, ...]:
+def diagrams_of(slide: Slide) -> tuple[Diagram, ...]:
     """Return all diagrams of a slide, including those that its cues display."""
     cue_diagrams = (step.live for cue in slide.cues for step in cue.steps if isinstance(step, Show))
-    return (*slide.lives, *(live for live in cue_diagrams if live is not None))
+    return (*slide.diagrams, *(live for live in cue_diagrams if live is not None))
 
 
 def line_text(line: tuple[Run, ...]) -> str:
@@ -350,7 +350,7 @@ def is_in_main_sequence(slide: Slide) -> bool:
     """Return whether a slide is in the main sequence, which excludes question, appendix and skipped
     slides.
     """
-    return not (slide.question or slide.appendix or slide.still)
+    return not (slide.question or slide.appendix or slide.skipped)
 
 
 class DeckWarning(Struct, frozen=True):
@@ -383,29 +383,29 @@ class Deck(Struct, frozen=True):
         """The names of the talk's parts, in order."""
         return tuple(slide.part for slide in self.slides if slide.part)
 
-    def cluster_need(self, place: int) -> Need | None:
-        """Return the cluster configuration that the slide at index `place` requires.
+    def cluster_spec(self, slide_index: int) -> ClusterSpec | None:
+        """Return the cluster configuration that the slide at index `slide_index` requires.
 
         A slide that doesn't declare a configuration inherits it from an earlier slide.
         """
-        needs = (slide.need for slide in reversed(self.slides[: place + 1]))
+        needs = (slide.need for slide in reversed(self.slides[: slide_index + 1]))
         return next((need for need in needs if need is not None), None)
 
-    def next_cluster_need(self, place: int) -> Need | None:
+    def next_cluster_spec(self, slide_index: int) -> ClusterSpec | None:
         """Return the cluster configuration that will be needed next, after the slide at index
-        `place`.
+        `slide_index`.
 
         Slides that don't use a cluster are skipped.
         """
-        later = range(place + 1, len(self.slides))
+        later = range(slide_index + 1, len(self.slides))
         next_index = next((n for n in later if not self.slides[n].is_static), None)
-        return None if next_index is None else self.cluster_need(next_index)
+        return None if next_index is None else self.cluster_spec(next_index)
 
 
 class DeckError(Exception):
     """An error in a deck, formatted as `path:line: message`."""
 
-    def __init__(self, path: str, line: int, sentence: str) -> None:
-        sentence = replace_controls(sentence)
-        super().__init__(f"{replace_controls(path)}:{line}: {sentence}")
-        self.path, self.line, self.sentence = path, line, sentence
+    def __init__(self, path: str, line: int, message: str) -> None:
+        message = replace_controls(message)
+        super().__init__(f"{replace_controls(path)}:{line}: {message}")
+        self.path, self.line, self.sentence = path, line, message

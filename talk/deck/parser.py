@@ -29,10 +29,10 @@ from talk.deck.comments import (
     parse_front_matter,
     parse_settings,
 )
-from talk.deck.excerpts import CutError, extract_block, extract_lines, join_excerpts
+from talk.deck.excerpts import ExcerptError, extract_block, extract_lines, join_excerpts
 from talk.deck.grammar.conditions import Measures
 from talk.deck.grammar.cue_block import BlockContext
-from talk.deck.grammar.tokens import US, DeckSource, shown
+from talk.deck.grammar.tokens import US, DeckSource, quote
 from talk.deck.inline import RawHtml
 from talk.deck.limits import DeckBudget, DeckLimitError, replace_controls
 from talk.deck.markdown import (
@@ -45,7 +45,7 @@ from talk.deck.markdown import (
     plain_text,
     styled_lines,
 )
-from talk.deck.model import Block, Deck, DeckError, Say, Slide, pictures_of
+from talk.deck.model import Block, Deck, DeckError, Say, Slide, diagrams_of
 from talk.deck.slide_draft import DeckState, SlideDraft
 from talk.deck.vocabulary import Verb
 
@@ -74,15 +74,15 @@ def read_deck(
     measures: Measures | None = None,
     pairs: frozenset[str] | None = None,
     load: Load | None = None,
-    more_verbs: Mapping[str, Verb] | None = None,
+    extra_verbs: Mapping[str, Verb] | None = None,
 ) -> Deck:
     """Parse the text of a deck. Raise `DeckError` if the input is invalid.
 
     `measures` contains the valid measures, and `pairs` contains the valid experiment names. Pass
     None for either to accept any name. `load` is the function that reads included files. If it is
-    None, the deck can't include files. `more_verbs` defines additional actions for cues.
+    None, the deck can't include files. `extra_verbs` defines additional actions for cues.
     """
-    context = BlockContext(DeckSource(path), measures, pairs, more_verbs=more_verbs or {})
+    context = BlockContext(DeckSource(path), measures, pairs, extra_verbs=extra_verbs or {})
     reader = _Reader(context, load)
     reader.read(text, path)
     return reader.deck(path)
@@ -191,7 +191,7 @@ class _Reader:
         path = os.path.normpath(os.path.join(os.path.dirname(outer.source.path), value))
         self._included += 1
         if path in self._include_stack:
-            raise outer.source.error(line, f"{shown(value)} includes itself")
+            raise outer.source.error(line, f"{quote(value)} includes itself")
         if self._included > INCLUDES_MAX:
             raise outer.source.error(line, f"a deck can include at most {INCLUDES_MAX} files")
         text = self._load_include(path, value, line)
@@ -211,7 +211,7 @@ class _Reader:
         try:
             return self._load(path)
         except (OSError, UnicodeError, ValueError) as error:
-            raise source.error(line, f"{shown(value)}: {_describe_read_error(error)}") from None
+            raise source.error(line, f"{quote(value)}: {_describe_read_error(error)}") from None
 
     # --- Markdown nodes ----------------------------------------------------------------------------
 
@@ -273,7 +273,7 @@ class _Reader:
         settings = {
             key.key: key
             for key in parse_settings(
-                source, content, line + 1, FILE, FILE_KEYS, nullcontext, loose=True
+                source, content, line + 1, FILE, FILE_KEYS, nullcontext, top_level=True
             )
         }
         path_setting = settings.get("path", DeckSetting("path", "", line))
@@ -287,7 +287,7 @@ class _Reader:
         self._budget.spend("source", searches * max(0, len(text) - _SOURCE_CHARS_MIN), line)
         try:
             parts = _select_lines(text, settings)
-        except CutError as error:
+        except ExcerptError as error:
             raise source.error(error_line, f"{value} {error}") from None
         self._budget.spend("lines", len(parts), line)
         self._budget.spend("characters", sum(map(len, parts)), line)
@@ -300,20 +300,20 @@ class _Reader:
             file=path,
         )
 
-    def _add_title(self, text: str, line: int, underlined: str) -> None:
+    def _add_title(self, text: str, line: int, underline: str) -> None:
         options = self._front["options"].value if "options" in self._front else ()
         if "implicit_slide_ends=true" in options and not self._draft.accepts_title:
             self._end_slide(line)
             self._draft.begin(line)
         try:
-            self._draft.title(text, line, underlined)
+            self._draft.title(text, line, underline)
         except DeckError as error:
             # Recover by assuming that the author forgot to end the previous slide.
             with self._context.collect_errors():
                 raise error
             self._end_slide(line)
             self._draft.begin(line)
-            self._draft.title(text, line, underlined)
+            self._draft.title(text, line, underline)
 
     def _parse_front_matter(self, node: SyntaxTreeNode, line: int) -> None:
         source = self._context.source
@@ -436,7 +436,7 @@ class _Reader:
             front.get("title", ""),
             front.get("sub_title", ""),
             words,
-            middle=True,
+            centred=True,
             seconds=_parse_seconds(source, planned) if planned else 0.0,
             line=1,
             path=source.path,
@@ -453,11 +453,11 @@ def _layout_cost(slide: Slide) -> int:
         + sum(len(cell) + 1 for row in block.rows for cell in row)
         for block in slide.blocks
     )
-    return max(1, len(pictures_of(slide))) * max(1, captions) * (_FRAME_CHARS + size)
+    return max(1, len(diagrams_of(slide))) * max(1, captions) * (_FRAME_CHARS + size)
 
 
 def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, ...]:
-    """Return the lines that a `file` block selects. Raise `CutError` if the selection is invalid."""
+    """Return the lines that a `file` block selects. Raise `ExcerptError` if the selection is invalid."""
     if "cut" in settings:
         value = settings["cut"].value
         return join_excerpts(
@@ -465,7 +465,7 @@ def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, 
         )
     numbers = [settings[key].text if key in settings else "" for key in ("start_line", "end_line")]
     if not all(number.isdecimal() or not number for number in numbers):
-        raise CutError(
+        raise ExcerptError(
             f"needs numbers for start_line and end_line, not “{numbers[0]}” and “{numbers[1]}”"
         )
     first, last = (int(number[:9] or 0) for number in numbers)

@@ -12,15 +12,15 @@ from talk.deck.grammar.claim_block import parse_claim
 from talk.deck.grammar.conditions import node_number, room_number
 from talk.deck.grammar.cue_block import END, NODES_MAX, ROOMS_MAX, BlockContext, parse_cue
 from talk.deck.grammar.live_block import parse_live
-from talk.deck.grammar.tokens import US, DeckSource, shown, suggest_keyword
+from talk.deck.grammar.tokens import US, DeckSource, quote, suggest_keyword
 from talk.deck.model import (
     Act,
     Block,
+    ClusterSpec,
     Cue,
     DeckClaim,
     DeckError,
-    Live,
-    Need,
+    Diagram,
     Predicate,
     Slide,
     Wait,
@@ -32,7 +32,7 @@ QUESTIONS_MAX: Final = 99
 COLUMNS: Final = 2
 TRUE: Final = ("true", "yes", "on")
 FALSE: Final = ("false", "no", "off")
-UNKNOWN: Final = Need(nodes=NODES_MAX, rooms=ROOMS_MAX)
+UNKNOWN: Final = ClusterSpec(nodes=NODES_MAX, rooms=ROOMS_MAX)
 """Placeholder for a cluster requirement that couldn't be parsed. It uses the maximum sizes to avoid
 follow-on errors about unknown nodes and rooms.
 """
@@ -46,7 +46,7 @@ class DeckState:
     """
 
     def __init__(self) -> None:
-        self.need = Need()
+        self.need = ClusterSpec()
         self.added = 0
         self.filled: set[str] = set()
         """Names of the rooms that cues have opened."""
@@ -77,11 +77,11 @@ class SlideDraft:
         self._columns: tuple[int, ...] = ()
         self._widths: tuple[int, int] = (1, 1)
         self._column = 0
-        self._lives: list[Live] = []
+        self._lives: list[Diagram] = []
         self._cues: list[Cue] = []
         self._claims: list[DeckClaim] = []
         self._notes: list[str] = []
-        self._need: Need | None = None
+        self._need: ClusterSpec | None = None
         self._settings: dict[str, DeckSetting] = {}
         self._flags: set[str] = set()
 
@@ -110,22 +110,22 @@ class SlideDraft:
 
     # --- text --------------------------------------------------------------------------------------
 
-    def title(self, text: str, line: int, underlined: str) -> None:
-        """Add a title or subtitle. `underlined` is the character below the heading, `=` or `-`."""
+    def title(self, text: str, line: int, underline: str) -> None:
+        """Add a title or subtitle. `underline` is the character below the heading, `=` or `-`."""
         if self.accepts_title:
             self._mark_content(line)
             self._titles.append(text)
             return
         advice = "end the previous slide with <!-- end_slide -->"
-        if underlined == "-":
+        if underline == "-":
             advice += ", or leave an empty line above the ---"
         if self._lives or self._cues or self._claims:
-            raise self._source.error(line, f"{shown(text)} would be a second title; {advice}")
-        if not self._titles and underlined == "=":
+            raise self._source.error(line, f"{quote(text)} would be a second title; {advice}")
+        if not self._titles and underline == "=":
             self._titles.append(text)
             return
         self._source.warn(
-            line, f"{shown(text)} is shown as a heading; to make it a title, {advice}"
+            line, f"{quote(text)} is shown as a heading; to make it a title, {advice}"
         )
         self.add_blocks([Block("heading", (((text, ""),),), line=line)], line)
 
@@ -134,11 +134,11 @@ class SlideDraft:
         """Whether the slide has no content yet, apart from at most one title."""
         return not (self._blocks or self._lives or self._cues or len(self._titles) > 1)
 
-    def add_blocks(self, found: list[Block], line: int) -> None:
+    def add_blocks(self, blocks: list[Block], line: int) -> None:
         self._mark_content(line)
-        self._footnotes += [replace(block, step=self._step) for block in found if block.footnote]
-        found = [block for block in found if not block.footnote]
-        if not found:
+        self._footnotes += [replace(block, step=self._step) for block in blocks if block.footnote]
+        blocks = [block for block in blocks if not block.footnote]
+        if not blocks:
             return
         if len(self._columns) == COLUMNS and not self._column:
             raise self._source.error(
@@ -146,31 +146,31 @@ class SlideDraft:
             )
         if self._pause_pending:
             self._step, self._pause_pending = self._step + 1, False
-        items = self._incremental and any(block.kind in ("item", "number") for block in found)
+        items = self._incremental and any(block.kind in ("item", "number") for block in blocks)
         column = self._column if len(self._columns) == COLUMNS else 0
-        for block in found:
+        for block in blocks:
             if items and block.kind in ("item", "number"):
                 self._step += 1
             self._blocks.append(replace(block, step=self._step, column=column))
             self._step = self._blocks[-1].last_step
         self._pause_pending = items
 
-    def command(self, said: DeckCommand) -> None:
-        value = said.value if isinstance(said.value, str) else ""
-        match said.name:
+    def command(self, item: DeckCommand) -> None:
+        value = item.value if isinstance(item.value, str) else ""
+        match item.name:
             case "pause":
                 self._pause_pending = False
                 self._step += 1
             case "incremental_lists":
-                self._incremental = self._parse_boolean(value, said.line, said.name)
+                self._incremental = self._parse_boolean(value, item.line, item.name)
             case "column_layout":
-                self._set_column_layout(said)
+                self._set_column_layout(item)
             case "column":
-                self._select_column(value, said.line)
+                self._select_column(value, item.line)
             case "reset_layout":
                 self._columns, self._column = (), 0
             case "jump_to_middle" | "skip_slide":
-                self._flags.add(said.name)
+                self._flags.add(item.name)
             case "speaker_note":
                 self._notes += [line.rstrip() for line in value.strip().split("\n")]
             case _:
@@ -201,7 +201,7 @@ class SlideDraft:
         numbers = [str(number) for number in range(len(self._columns))]
         if value not in numbers:
             choices = " or ".join(numbers[:10])
-            raise self._source.error(line, f"column must be {choices}, not {shown(value)}")
+            raise self._source.error(line, f"column must be {choices}, not {quote(value)}")
         if self._column == int(value) + 1:
             raise self._source.error(line, "this column is already selected")
         self._column = int(value) + 1
@@ -211,13 +211,13 @@ class SlideDraft:
             return True
         if text.lower() in FALSE:
             return False
-        raise self._source.error(line, f"{label} must be true or false, not {shown(text)}")
+        raise self._source.error(line, f"{label} must be true or false, not {quote(text)}")
 
-    def setting(self, said: DeckSetting) -> None:
+    def setting(self, item: DeckSetting) -> None:
         """Record a slide setting: `stage`, `part`, `question`, `appendix` or `plan`."""
-        if said.key in self._settings:
-            raise self._source.error(said.line, f"{said.key} is set twice on this slide")
-        self._settings[said.key] = said
+        if item.key in self._settings:
+            raise self._source.error(item.line, f"{item.key} is set twice on this slide")
+        self._settings[item.key] = item
 
     # --- live, cue and claim blocks ----------------------------------------------------------------
 
@@ -258,7 +258,7 @@ class SlideDraft:
             return
         if any(other.alias == parsed.cue.alias for other in self._cues if other.alias):
             raise self._source.error(
-                line, f"two cues are named {shown(parsed.cue.alias)}; rename one of them"
+                line, f"two cues are named {quote(parsed.cue.alias)}; rename one of them"
             )
         self._cues.append(parsed.cue)
 
@@ -277,13 +277,13 @@ class SlideDraft:
 
     # --- validation --------------------------------------------------------------------------------
 
-    def slide(self, number: int, standing: DeckState) -> Slide:
+    def slide(self, number: int, deck_state: DeckState) -> Slide:
         """Return the finished slide. Raise `DeckError` if its parts are inconsistent."""
         if self._has_invalid_cue:
-            standing.need = self._need or UNKNOWN
+            deck_state.need = self._need or UNKNOWN
         else:
             self._check_cue_names()
-            self._check_names(standing)
+            self._check_names(deck_state)
         titles = (*self._titles, "", "")
         settings = self._settings
         plan = settings.get("plan")
@@ -332,7 +332,7 @@ class SlideDraft:
         text = str(setting.value)
         if not (text.isascii() and text.isdigit() and len(text) < 4 and 1 <= int(text) <= maximum):
             raise self._start_source.error(
-                setting.line, f"{key} must be a number from 1 to {maximum}, not {shown(text)}"
+                setting.line, f"{key} must be a number from 1 to {maximum}, not {quote(text)}"
             )
         return int(text)
 
@@ -347,7 +347,7 @@ class SlideDraft:
                 with self.context.collect_errors():
                     raise self._start_source.error(
                         slide_claim.line,
-                        f"this slide has no cue named {shown(slide_claim.alias)}; {hint}",
+                        f"this slide has no cue named {quote(slide_claim.alias)}; {hint}",
                     )
 
     def _check_names(self, state: DeckState) -> None:

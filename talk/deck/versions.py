@@ -9,25 +9,26 @@ from msgspec import Struct
 from talk.deck.model import Deck, Slide, line_text
 
 
-def matching_slide(old: Deck, place: int, new: Deck) -> int:
-    """Return the index in the deck `new` of the slide at index `place` in the deck `old`.
+def matching_slide(old: Deck, slide_index: int, new: Deck) -> int:
+    """Return the index in the deck `new` of the slide at index `slide_index` in the deck `old`.
 
     Slides are matched by title. If the slide was renamed or deleted, return the index of the slide
     that is now in its position.
     """
-    place = max(0, place)
+    slide_index = max(0, slide_index)
     before, after = [*map(_identity, old.slides)], [*map(_identity, new.slides)]
-    if before.count(before[place]) == after.count(before[place]) == 1:
-        return after.index(before[place])
+    if before.count(before[slide_index]) == after.count(before[slide_index]) == 1:
+        return after.index(before[slide_index])
     changes = SequenceMatcher(None, before, after, autojunk=False).get_opcodes()
-    _, start, _, new_start, new_end = next(change for change in changes if place < change[2])
-    return min(new_start + place - start, max(new_start, new_end - 1), len(after) - 1)
+    _, start, _, new_start, new_end = next(change for change in changes if slide_index < change[2])
+    return min(new_start + slide_index - start, max(new_start, new_end - 1), len(after) - 1)
 
 
 def has_same_demo(old: Slide, new: Slide) -> bool:
     """Return whether two slides have the same diagrams, cues, claims and cluster requirement."""
     first, second = (
-        _without_lines((slide.lives, slide.cues, slide.claims, slide.need)) for slide in (old, new)
+        _without_lines((slide.diagrams, slide.cues, slide.claims, slide.need))
+        for slide in (old, new)
     )
     return first == second
 

@@ -21,11 +21,11 @@ class Verb(Struct, frozen=True):
     """The definition of an action that a cue can perform."""
 
     name: str
-    takes: str
+    synopsis: str
     """The argument synopsis for help text, such as `NODE`, `[COUNT]` or `A,B | C,D`."""
-    least: int
-    most: int
-    does: str
+    args_min: int
+    args_max: int
+    description: str
     """The description for help text."""
 
 
@@ -35,9 +35,9 @@ class PictureKind(Struct, frozen=True):
     """
 
     name: str
-    takes: str
+    synopsis: str
     place: Place
-    shows: str
+    description: str
 
 
 _FAULT_ARGUMENTS: Final[dict[FaultArguments, tuple[str, int, int]]] = {
@@ -251,10 +251,10 @@ def keyword_reference(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, s
     description.
     """
     diagram_rows = (
-        (" ".join((kind.name, kind.takes)).strip(), f"{kind.shows} ({kind.place})")
+        (" ".join((kind.name, kind.synopsis)).strip(), f"{kind.description} ({kind.place})")
         for kind in LIVES.values()
     )
-    action_rows = ((" ".join((v.name, v.takes)).strip(), v.does) for v in VERBS.values())
+    action_rows = ((" ".join((v.name, v.synopsis)).strip(), v.description) for v in VERBS.values())
     measure_rows = (
         (" ".join((name, *m.args)), f"{m.says}, in {m.unit}" if m.unit in UNITS_NAMED else m.says)
         for name, m in measures.items()

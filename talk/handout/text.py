@@ -65,7 +65,7 @@ def _note_html(text: str) -> str:
     )
 
 
-def _columns_html(blocks: Sequence[Block], number: int) -> str:
+def _columns_html(blocks: Sequence[Block], slide_number: int) -> str:
     """Return the HTML for a two-column layout.
 
     If the columns start with "Don't" and "Do" and have the same number of entries, they are
@@ -81,9 +81,9 @@ def _columns_html(blocks: Sequence[Block], number: int) -> str:
         pairs = list(zip(left, right, strict=True))
         cells = tuple(tuple(join_lines(block.lines) for block in pair) for pair in pairs)
         links = tuple(url for pair in pairs for block in pair for url in block.links)
-        return _table_html(Block("table", (), cells=cells, links=links), number)
+        return _table_html(Block("table", (), cells=cells, links=links), slide_number)
     parts = (
-        f"<div{_advice_class(_first_line(column))}>{_html(column, number)}</div>"
+        f"<div{_advice_class(_first_line(column))}>{_html(column, slide_number)}</div>"
         for column in columns
     )
     return f'<div class="columns">{"".join(parts)}</div>\n'
@@ -102,7 +102,7 @@ def _advice_class(text: str) -> str:
     return "" if match is None else ' class="dont"' if match[1] else ' class="do"'
 
 
-def _html(blocks: Iterable[Block], number: int) -> str:
+def _html(blocks: Iterable[Block], slide_number: int) -> str:
     """Convert consecutive blocks to HTML, and nest list items by their depth."""
     parts: list[str] = []
     open_lists: list[str] = []
@@ -114,7 +114,7 @@ def _html(blocks: Iterable[Block], number: int) -> str:
     for block in blocks:
         if block.kind not in ("item", "number"):
             close_lists(0 if block.kind == "heading" else block.depth)
-            parts.append(_block_html(block, number))
+            parts.append(_block_html(block, slide_number))
             continue
         tag = "ol" if block.kind == "number" else "ul"
         close_lists(block.depth + (open_lists[block.depth : block.depth + 1] == [tag]))
@@ -124,25 +124,25 @@ def _html(blocks: Iterable[Block], number: int) -> str:
             parts.append(f"<{tag}>")
             open_lists.append(tag)
         parts.append(f'<li value="{block.number}">' if tag == "ol" else "<li>")
-        parts.append(_paragraph_html(block, number))
+        parts.append(_paragraph_html(block, slide_number))
     close_lists(0)
     return "".join(parts)
 
 
-def _block_html(block: Block, number: int) -> str:
+def _block_html(block: Block, slide_number: int) -> str:
     if block.kind == "code":
         return _code_html(block)
     if block.rows:
-        return _table_html(block, number)
+        return _table_html(block, slide_number)
     tag = {"heading": "h3", "quote": "blockquote"}.get(block.kind, "p")
-    return f"<{tag}>{_paragraph_html(block, number)}</{tag}>\n"
+    return f"<{tag}>{_paragraph_html(block, slide_number)}</{tag}>\n"
 
 
-def _paragraph_html(block: Block, number: int) -> str:
-    return _runs_html(join_lines(block.lines), iter(block.links), number)
+def _paragraph_html(block: Block, slide_number: int) -> str:
+    return _runs_html(join_lines(block.lines), iter(block.links), slide_number)
 
 
-def _runs_html(runs: Iterable[Run], links: Iterator[str], number: int) -> str:
+def _runs_html(runs: Iterable[Run], links: Iterator[str], slide_number: int) -> str:
     """Convert styled text to HTML. Each run with the style `link` consumes one URL from `links`."""
     parts: list[str] = []
     for text, style in runs:
@@ -150,15 +150,15 @@ def _runs_html(runs: Iterable[Run], links: Iterator[str], number: int) -> str:
             url = next(links, "")
             html = _anchor(url, text) if _SAFE_TARGET.fullmatch(url) else escape(text)
         elif style == "note":
-            html = f'<a href="#{_footnote_id(number, text)}">{escape(text)}</a>'
+            html = f'<a href="#{_footnote_id(slide_number, text)}">{escape(text)}</a>'
         else:
             html = _link_urls(text)
         parts.append(f"<{_TAGS[style]}>{html}</{_TAGS[style]}>" if style in _TAGS else html)
     return "".join(parts)
 
 
-def _footnote_id(number: int, mark: str) -> str:
-    return escape(f"note-{number}-{mark.strip('[]')}")
+def _footnote_id(slide_number: int, mark: str) -> str:
+    return escape(f"note-{slide_number}-{mark.strip('[]')}")
 
 
 def _anchor(url: str, text: str) -> str:
@@ -171,7 +171,7 @@ def _link_urls(text: str) -> str:
     return "".join(_anchor(part, part) if index % 2 else escape(part) for index, part in parts)
 
 
-def _table_html(block: Block, number: int) -> str:
+def _table_html(block: Block, slide_number: int) -> str:
     plain: tuple[tuple[tuple[Run, ...], ...], ...] = tuple(
         tuple(((text, ""),) for text in row) for row in block.rows
     )
@@ -184,7 +184,7 @@ def _table_html(block: Block, number: int) -> str:
             attributes = f' style="text-align:{align}"' if align else ""
             if tag == "th":
                 attributes += f' scope="col"{_advice_class(line_text(cell))}'
-            cells.append(f"<{tag}{attributes}>{_runs_html(cell, links, number)}</{tag}>")
+            cells.append(f"<{tag}{attributes}>{_runs_html(cell, links, slide_number)}</{tag}>")
         return f"<tr>{''.join(cells)}</tr>"
 
     head, *body = block.cells or plain

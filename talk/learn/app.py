@@ -26,14 +26,14 @@ from talk.learn.screen import (
     FooterKey,
     Picture,
     dimmed,
-    looping,
+    looped_playback,
     paint_keys,
     paint_lesson,
-    paint_way_back,
+    paint_return_hint,
     shown_view,
 )
 from talk.learn.session import FactForwarder, LessonSession
-from talk.pictures.animations import FilmPlayer
+from talk.pictures.animations import AnimationPlayer
 from tui.app import ignore_suspend, leave_on_signal
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import SMALLEST, SWITCH, MasterlessApp
@@ -112,7 +112,7 @@ class TutorialApp(MasterlessApp):
         self._requested = first
         """The lesson to start once the previous cluster has stopped."""
         self._new_backend = new_backend
-        self._film = FilmPlayer(1)
+        self._film = AnimationPlayer(1)
         self._page, self._pages = 0, 1
         self._position: tuple[object, ...] = ()
         """The part of the lesson's state that the selection was last adjusted to."""
@@ -291,7 +291,7 @@ class TutorialApp(MasterlessApp):
             self._page += 1
         elif state.next == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
-        elif state.next == "act" and control.cap != "enter":
+        elif state.next == "act" and control.key_label != "enter":
             self._help_with(control)
         elif state.next == "finish":
             self.highlighted = self._first_unfinished(self.lessons.index(state.lesson) + 1)
@@ -311,7 +311,7 @@ class TutorialApp(MasterlessApp):
             self.command_line.open("command")
             self.command_line.paste(control.command)
         else:
-            self.state.show_notice(f"Press {control.cap} to do this step yourself.")
+            self.state.show_notice(f"Press {control.key_label} to do this step yourself.")
 
     # --- painting --------------------------------------------------------------------------------
 
@@ -325,7 +325,7 @@ class TutorialApp(MasterlessApp):
             message = (
                 f"Starting a cluster for lesson {lesson.number}: {lesson.title}" if lesson else ""
             )
-            need = lesson.deck.cluster_need(0) if lesson else None
+            need = lesson.deck.cluster_spec(0) if lesson else None
             blank = replace(scene, view=ClusterView())
             return paint_start(
                 blank, width, height, message, need.nodes if need else 1, show_count=False
@@ -333,15 +333,15 @@ class TutorialApp(MasterlessApp):
         if self.state.selection.screen != "home" or self.state.selection.help or scene.term:
             frame = super().frame(scene, width, height)
             if scene.typing is None and not scene.notice and not self._has_sheet():
-                paint_way_back(frame)
+                paint_return_hint(frame)
             return frame
         return self._lesson_frame(self.session, scene, width, height)
 
     def _lesson_frame(self, session: LessonSession, scene: Scene, width: int, height: int) -> Frame:
         view, picture = shown_view(session.state), None
-        position_us = self._film.shown_us(view, monotonic(), frozen=False)
+        position_us = self._film.playback_us(view, monotonic(), frozen=False)
         if view is not None:
-            picture = Picture(view, session.copies, looping(self._film.film, position_us))
+            picture = Picture(view, session.copies, looped_playback(self._film.film, position_us))
         frame, self._pages = paint_lesson(
             scene, (width, height), session.state, picture, self._page, session.activity
         )

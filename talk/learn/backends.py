@@ -12,7 +12,7 @@ from cluster.faults import FaultOrder
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from cluster.sim.manual_requests import ManualRequest, ReplicaQuery, stored_versions
-from talk.deck.model import Act, Need
+from talk.deck.model import Act, ClusterSpec
 from talk.learn.lesson import KEY_VERBS
 from talk.stage.backend import ActResult, Progress, TalkBackend, TalkBackendError
 from talk.stage.live import LiveBackend
@@ -35,7 +35,7 @@ class LessonBackend(TalkBackend, Protocol):
         """Send a read or a write to its node, and return the operation with its result."""
         ...
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
         """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
         ...
 
@@ -65,9 +65,9 @@ class LiveLessonBackend(LiveBackend):
         super().__init__(seed)
         self.operations: list[KeyOperation] = []
 
-    async def _start_cluster(self, need: Need) -> None:
-        await super()._start_cluster(need)
-        if not need.answers_per_s and (demo := self._demo) is not None:
+    async def _start_cluster(self, spec: ClusterSpec) -> None:
+        await super()._start_cluster(spec)
+        if not spec.answers_per_s and (demo := self._demo) is not None:
             # A demo always starts its workload, whose writes would be replayed instead of probes.
             await self._wait_for_writes(demo, 1)
             await demo.workload.pause()
@@ -85,10 +85,10 @@ class LiveLessonBackend(LiveBackend):
         view = ClusterView(nodes={name: NodeView(name, window=address)})
         return await HttpKeyStore().perform(operation, view)
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
         if self._demo is None:
             raise LabError(NO_CLUSTER)
-        return await self._demo.inject(order, *nodes)
+        return await self._demo.inject(fault, *nodes)
 
     async def copies(self, key: str) -> tuple[KeyCopy, ...]:
         if (demo := self._demo) is None:
@@ -131,11 +131,11 @@ class SimulatedLessonBackend(SimulatedBackend):
             self.play(10 * MS)
         return with_result(operation, results[0])
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
         if self._watched is None:
             raise LabError(NO_CLUSTER)
         try:
-            return self._inject_fault(self._watched, order, ",".join(nodes))
+            return self._inject_fault(self._watched, fault, ",".join(nodes))
         except TalkBackendError as error:
             raise LabError(str(error)) from None
 

@@ -114,11 +114,11 @@ def paint_card(
     return len(pages)
 
 
-def paint_sheet_border(sheet: Frame, chip: str, title: str, status: str) -> Box:
+def paint_sheet_border(sheet: Frame, badge: str, title: str, status: str) -> Box:
     """Draw the border of a card or of the lesson list, and return the area for its content."""
     inner = paint_panel(sheet, Box(0, 0, sheet.width, sheet.height), "", border="accent")
     sheet.right(sheet.width - 2, 0, f" {status} ", "accent")
-    x = paint_chip(sheet, 2, 0, chip, "accent")
+    x = paint_chip(sheet, 2, 0, badge, "accent")
     room = sheet.width - x - text_width(status) - 6
     sheet.text(x, 0, f" {fit(title, room)} ", "title", bold=True)
     return inner
@@ -145,7 +145,7 @@ def _paint_line(card: Frame, area: Box, y: int, line: Line) -> None:
             x = card.text(x, y, clipped, role, bold=role in _BOLD)
 
 
-def _paint_prompt(card: Frame, box: Box, cap: str, instruction: str) -> None:
-    x = paint_chip(card, box.x, box.y, cap, "accent") + 1 if cap else box.x
+def _paint_prompt(card: Frame, box: Box, key_label: str, instruction: str) -> None:
+    x = paint_chip(card, box.x, box.y, key_label, "accent") + 1 if key_label else box.x
     for y, line in enumerate(wrap(instruction, max(1, box.right - x)), start=box.y):
-        card.text(x, y, line, "title" if cap else "notice")
+        card.text(x, y, line, "title" if key_label else "notice")

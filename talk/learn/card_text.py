@@ -15,7 +15,7 @@ from talk.learn.controls import control_for
 from talk.learn.lesson import LessonStep, joined_runs, manual_page
 from talk.learn.state import LessonState, Outcome
 from talk.pictures.code import highlighted
-from talk.stage.claims import Judgement, format_short_value
+from talk.stage.claims import ClaimResult, format_short_value
 from tui.draw.frame import StyledText
 from tui.keys import PROGRAM
 from tui.view.format import joined
@@ -76,7 +76,7 @@ def card_prompt(state: LessonState, activity: str, typed: str = "") -> tuple[str
             control = control_for(step.action)
             if control.command and typed.strip() == control.command:
                 return "enter", f"Run the command :{control.command}"
-            return control.cap, step.instruction
+            return control.key_label, step.instruction
         case "rebuild":
             return "enter", "Try again." if state.error else "Continue the lesson."
         case "reveal":
@@ -121,7 +121,7 @@ def measured_paragraphs(outcome: Outcome) -> Section:
         Paragraph([(describe_operation(operation), "muted")], ("◆ ", "accent"))
         for operation in _merge_failures(outcome.operations)[:OPERATIONS_MAX]
     ]
-    paragraphs += map(_claim_paragraph, outcome.judgements)
+    paragraphs += map(_claim_paragraph, outcome.results)
     if outcome.error:
         paragraphs.append(Paragraph([(outcome.error, "")], ("✕ ", "bad")))
     return paragraphs
@@ -139,13 +139,13 @@ def _merge_failures(operations: Iterable[KeyOperation]) -> list[KeyOperation]:
     return merged
 
 
-def _claim_paragraph(judgement: Judgement) -> Paragraph:
-    value = format_short_value(judgement)
-    if judgement.state != "held":
-        text = f"Expected: {judgement.text}. Measured: {value or 'no value'}."
+def _claim_paragraph(result: ClaimResult) -> Paragraph:
+    value = format_short_value(result)
+    if result.state != "held":
+        text = f"Expected: {result.text}. Measured: {value or 'no value'}."
         return Paragraph([(text, "")], ("✕ ", "bad"))
     figure = "" if value.isdecimal() else f" ({value})"  # A bare number would add nothing.
-    return Paragraph([(judgement.text, ""), (figure, "muted")], ("✓ ", "good"))
+    return Paragraph([(result.text, ""), (figure, "muted")], ("✓ ", "good"))
 
 
 def _block_sections(blocks: Iterable[Block]) -> list[Section]:

@@ -55,9 +55,9 @@ def learn(args: argparse.Namespace) -> int:
         for warning in lesson.deck.warnings:
             warn(str(warning))
     if args.check:
-        return run_async(_check(selected, real=args.real))
+        return run_async(_check(selected, real_processes=args.real))
     if args.export is not None:
-        return _export(selected, args.export, real=args.real)
+        return _export(selected, args.export, real_processes=args.real)
     if args.real:
         raise CommandError("--real requires --check or --export.", EXIT_USAGE)
     if args.list or (chosen is None and not can_draw()):
@@ -133,21 +133,21 @@ def _print_list(lessons: tuple[Lesson, ...]) -> int:
     return EXIT_OK
 
 
-async def _check(lessons: tuple[Lesson, ...], *, real: bool) -> int:
+async def _check(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
     from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
     from talk.learn.check import has_passed, report_lines, run_lesson
 
     passed = 0
     for lesson in lessons:
-        backend = LiveLessonBackend(SEED) if real else SimulatedLessonBackend(SEED)
+        backend = LiveLessonBackend(SEED) if real_processes else SimulatedLessonBackend(SEED)
         state = await run_lesson(lesson, backend)
         passed += has_passed(state)
         stream("\n".join((*report_lines(state), "")))
-    say(f"{passed} of {len(lessons)} passed on {'real' if real else 'simulated'} nodes.")
+    say(f"{passed} of {len(lessons)} passed on {'real' if real_processes else 'simulated'} nodes.")
     return EXIT_OK if passed == len(lessons) else EXIT_FAILURE
 
 
-def _export(lessons: tuple[Lesson, ...], path: Path, *, real: bool) -> int:
+def _export(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> int:
     from talk.cli_files import check_writable, save
     from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
     from talk.learn.check import has_passed, report_lines
@@ -164,13 +164,13 @@ def _export(lessons: tuple[Lesson, ...], path: Path, *, real: bool) -> int:
         library, recorded = ClipLibrary(), list[RecordedLesson]()
         for lesson in lessons:
             stream(f"Recording lesson {lesson.number}: {lesson.title}")
-            backend = LiveLessonBackend(SEED) if real else SimulatedLessonBackend(SEED)
+            backend = LiveLessonBackend(SEED) if real_processes else SimulatedLessonBackend(SEED)
             recorded.append(await record_lesson(lesson, backend, library, SEED))
             if not has_passed(recorded[-1].state):
                 stream("\n".join(report_lines(recorded[-1].state)))
                 message = f"lesson {lesson.number} failed its check, so nothing was written."
                 raise CommandError(message, EXIT_FAILURE)
-        save(path, render_page(recorded, library, real=real))
+        save(path, render_page(recorded, library, real_processes=real_processes))
         say(f"Wrote {path}.")
         return EXIT_OK
 

@@ -15,7 +15,7 @@ _REPAIRS: Final = ("start", "resume", "heal")
 
 
 class Control(NamedTuple):
-    cap: str
+    key_label: str
     """The key to press, or the command to type."""
     command: str = ""
     """The equivalent command, if the reader has to type."""
@@ -45,16 +45,16 @@ def control_for(act: Act | None) -> Control:
 
 
 def is_same_fault(
-    act: Act, order: FaultOrder, nodes: Collection[str], members: Collection[str]
+    act: Act, fault: FaultOrder, nodes: Collection[str], members: Collection[str]
 ) -> bool:
     """Return whether the fault that the user requested matches `act`, the first action of a cue."""
-    if order == "undo":
+    if fault == "undo":
         return act.verb in _REPAIRS
     expected = {name for arg in act.args for name in arg.split(",")}
-    if order == "partition" and set(nodes) == set(members) - expected:
+    if fault == "partition" and set(nodes) == set(members) - expected:
         nodes = expected  # Either side describes the same split.
-    resumes = act.verb == "resume" and order == "pause"
-    return (resumes or ORDERS.get(act.verb) == order) and set(nodes) == expected
+    resumes = act.verb == "resume" and fault == "pause"
+    return (resumes or ORDERS.get(act.verb) == fault) and set(nodes) == expected
 
 
 def is_same_operation(act: Act, operation: KeyOperation) -> bool:

@@ -35,7 +35,9 @@ _MANUAL_LINK: Final = re.compile(r'<a href="(?!https?:)[^"]*">(.*?)</a>', re.DOT
 _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'"
 
 
-def render_page(recorded: Sequence[RecordedLesson], library: ClipLibrary, *, real: bool) -> str:
+def render_page(
+    recorded: Sequence[RecordedLesson], library: ClipLibrary, *, real_processes: bool
+) -> str:
     lessons = [each.state.lesson for each in recorded]
     film = {
         "period": FRAME_US // 1_000,
@@ -50,7 +52,9 @@ def render_page(recorded: Sequence[RecordedLesson], library: ClipLibrary, *, rea
         },
     }
     packed = b64encode(zlib.compress(json.dumps(film, separators=(",", ":")).encode())).decode()
-    source = "real nodes" if real else "simulated nodes, which run the same code as real ones"
+    source = (
+        "real nodes" if real_processes else "simulated nodes, which run the same code as real ones"
+    )
     steps = (
         _step_html(each.state.lesson, index, each.state.outcomes.get(index, Outcome()))
         for each in recorded

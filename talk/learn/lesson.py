@@ -16,14 +16,14 @@ from talk.deck.model import (
     Cue,
     Deck,
     DeckError,
+    Diagram,
     Hold,
-    Live,
     Run,
     Say,
     Show,
     Slide,
     Wait,
-    pictures_of,
+    diagrams_of,
 )
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
@@ -59,7 +59,7 @@ class LessonStep(Struct, frozen=True):
     explanation: tuple[Block, ...]
     """The text that appears with the result."""
     cue: Cue | None
-    view: Live | None
+    view: Diagram | None
     """The picture beside the text, or None if the text fills the screen."""
 
     @property
@@ -79,7 +79,7 @@ class LessonStep(Struct, frozen=True):
         return first.text if isinstance(first, Say) else ""
 
     @property
-    def result_view(self) -> Live | None:
+    def result_view(self) -> Diagram | None:
         """The diagram that is shown after the step's cue has started."""
         steps = reversed(self.cue.steps) if self.cue else ()
         return next((step.live for step in steps if isinstance(step, Show)), self.view)
@@ -154,10 +154,10 @@ def _natural_order(file: Path) -> tuple[list[int | str], str]:
 def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
     """Parse the text of a lesson. Raise `DeckError` if it is invalid."""
     deck = read_deck(
-        text, path, measures=LESSON_MEASURES, load=read_deck_text, more_verbs=KEY_VERBS
+        text, path, measures=LESSON_MEASURES, load=read_deck_text, extra_verbs=KEY_VERBS
     )
     title_slide, *slides = map(with_heading_as_title, deck.slides)
-    if not (title_slide.middle and title_slide.title and slides):
+    if not (title_slide.centred and title_slide.title and slides):
         raise DeckError(path, 1, "a lesson needs front matter with a title, and at least one step")
     need = slides[0].need
     if need is None:
@@ -188,7 +188,7 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
         for step in cue.steps:
             if isinstance(step, Hold) or (isinstance(step, Act) and step.verb in ("play", BEAM)):
                 reject(step.line, "a lesson cannot use `hold`, `play` or `beam`")
-    for view in pictures_of(slide):
+    for view in diagrams_of(slide):
         if view.kind not in VIEWS:
             reject(view.line, f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}")
     for claim in slide.claims:
@@ -236,7 +236,7 @@ def _build_step(slide: Slide) -> LessonStep:
         message = "each wrong answer of this step needs an explanation, as a nested list item"
         raise DeckError(slide.path, slide.line, message)
     explanation = tuple(block for block in slide.blocks if block.step)
-    cue, view = next(iter(slide.cues), None), next(iter(slide.lives), None)
+    cue, view = next(iter(slide.cues), None), next(iter(slide.diagrams), None)
     return LessonStep(slide.title, tuple(text), tuple(choices), explanation, cue, view)
 
 

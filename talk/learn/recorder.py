@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.config import MS, SECOND
-from talk.deck.model import Live
+from talk.deck.model import Diagram
 from talk.learn.backends import LessonBackend
 from talk.learn.check import run_lesson
 from talk.learn.lesson import Lesson
-from talk.learn.screen import OVERLAY_LOOP_US, Picture, looping, paint_picture, shown_view
+from talk.learn.screen import OVERLAY_LOOP_US, Picture, looped_playback, paint_picture, shown_view
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState
-from talk.pictures.animations import FilmPlayer
+from talk.pictures.animations import AnimationPlayer
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.draw.svg import element, runs
@@ -72,16 +72,16 @@ class RecordedLesson(NamedTuple):
 async def record_lesson(
     lesson: Lesson, backend: LessonBackend, library: ClipLibrary, seed: int
 ) -> RecordedLesson:
-    player = FilmPlayer(seed)
+    player = AnimationPlayer(seed)
     player.begin(lesson.deck)
-    film, _ = await player.made()
+    film, _ = await player.results()
     clips: dict[tuple[int, bool], list[ClipFrame]] = {}
     selection, due = EMPTY_SELECTION, 0
 
-    def frames_of(view: Live, scene: Scene, session: LessonSession) -> list[ClipFrame]:
+    def frames_of(view: Diagram, scene: Scene, session: LessonSession) -> list[ClipFrame]:
         positions = range(0, OVERLAY_LOOP_US, FRAME_US) if view.kind == "overlay" else (0,)
         return [
-            library.add(scene, Picture(view, session.copies, looping(film, position)))
+            library.add(scene, Picture(view, session.copies, looped_playback(film, position)))
             for position in positions
         ]
 

@@ -14,12 +14,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.experiments.overlay.traces import BroadcastTrace
-from talk.deck.model import Live
+from talk.deck.model import Diagram
 from talk.learn.card import natural_height, paint_card
 from talk.learn.key_panel import paint_key_panel
 from talk.learn.state import LessonState
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
-from talk.pictures.slide import Playing, render_diagram
+from talk.pictures.slide import DiagramData, render_diagram
 from tui.draw.frame import Button, Frame, Ink, ink_index
 from tui.draw.panel import Box, paint_panel
 from tui.names import Action
@@ -57,20 +57,20 @@ FooterKey = tuple[str, str, Action | None]
 class Picture(NamedTuple):
     """A step's diagram, with the additional data that it needs beyond the dashboard's scene."""
 
-    view: Live
+    view: Diagram
     copies: dict[str, tuple[KeyCopy, ...]]
-    playing: Playing
+    playing: DiagramData
 
 
-def looping(film: tuple[BroadcastTrace, ...], position_us: int) -> Playing:
+def looped_playback(traces: tuple[BroadcastTrace, ...], position_us: int) -> DiagramData:
     """Return the playback state of the overlay animation at `position_us`.
 
     The animation loops, because the user might start watching it at any time.
     """
-    return Playing(film=film, film_us=position_us % OVERLAY_LOOP_US)
+    return DiagramData(traces=traces, playback_us=position_us % OVERLAY_LOOP_US)
 
 
-def shown_view(state: LessonState) -> Live | None:
+def shown_view(state: LessonState) -> Diagram | None:
     has_started = state.showing_result or state.phase == "running"
     return state.step.result_view if has_started else state.step.view
 
@@ -114,7 +114,7 @@ def paint_lesson(
     return frame, paint_card(frame, card, state, page, activity, typed)
 
 
-def panel_rows(scene: Scene, view: Live) -> int:
+def panel_rows(scene: Scene, view: Diagram) -> int:
     return _PANEL_ROWS.get(view.kind, min(len(scene.view.nodes), 8) + 2 + (view.kind != "cluster"))
 
 
@@ -184,7 +184,7 @@ def paint_keys(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -> None:
         x = frame.text(x, y, f" {label}", "muted", bg=BAR) + 2
 
 
-def paint_way_back(frame: Frame) -> None:
+def paint_return_hint(frame: Frame) -> None:
     """Show the shortcut for returning to the lesson in the footer of another tab.
 
     It replaces the last keyboard shortcuts in that footer.

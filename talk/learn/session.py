@@ -47,7 +47,7 @@ class FactForwarder:
 
     def played(self, record: PairRecord) -> None: ...
 
-    def left(self, shown: SlideOutcome) -> None: ...
+    def left(self, outcome: SlideOutcome) -> None: ...
 
 
 class LessonSession:
@@ -60,7 +60,7 @@ class LessonSession:
     def __init__(self, lesson: Lesson, backend: LessonBackend) -> None:
         self.state = LessonState(lesson)
         self.backend = backend
-        self.performance = Performance(lesson.deck, backend, alone=True)
+        self.performance = Performance(lesson.deck, backend, unattended=True)
         self.copies: dict[str, tuple[KeyCopy, ...]] = {}
         """What each node stores for the key of the step on the screen."""
         self._poll: asyncio.Task[None] | None = None
@@ -165,7 +165,7 @@ class LessonSession:
         run = director.runs[0] if director.runs and director.place in state.outcomes else None
         if director.prepare_error:
             state.end_rebuild(director.prepare_error)
-        elif run is not None and not run.over:
+        elif run is not None and not run.has_ended:
             if run.state == "pending":
                 self.performance.forward()
         elif director.place < state.current:
@@ -175,15 +175,15 @@ class LessonSession:
 
     def _outcome(self) -> Outcome | None:
         """Return the result of the running step, or None if it isn't known yet."""
-        (run,), judgements = self.performance.director.runs, self.performance.judgements
-        if not run.over:
+        (run,), judgements = self.performance.director.runs, self.performance.results
+        if not run.has_ended:
             return None
         now = self.backend.now
         waiting = now < run.ended + UNKNOWN_US * self.backend.stretch
         for judgement in judgements:
             if judgement.state in ("pending", "unknown") and (waiting or now <= judgement.deadline):
                 return None
-        error = run.said if run.state == "failed" else ""
+        error = run.message if run.state == "failed" else ""
         if error and isinstance(run.step, Wait):
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
         return Outcome(judgements, tuple(self.backend.operations), error)

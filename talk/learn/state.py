@@ -14,7 +14,7 @@ from typing import Literal
 from msgspec import Struct
 
 from talk.learn.lesson import Lesson, LessonStep
-from talk.stage.claims import Judgement
+from talk.stage.claims import ClaimResult
 from tui.view.key_operation import KeyOperation
 
 Phase = Literal["preparing", "ready", "running", "failed"]
@@ -25,14 +25,14 @@ Next = Literal["wait", "choose", "act", "rebuild", "reveal", "advance", "finish"
 class Outcome(Struct, frozen=True):
     """The measured result of a step."""
 
-    judgements: tuple[Judgement, ...] = ()
+    results: tuple[ClaimResult, ...] = ()
     operations: tuple[KeyOperation, ...] = ()
     error: str = ""
     """The reason why the cue didn't finish, or an empty string."""
 
     @property
     def as_expected(self) -> bool:
-        return not self.error and all(claim.state == "held" for claim in self.judgements)
+        return not self.error and all(claim.state == "held" for claim in self.results)
 
 
 class LessonState:

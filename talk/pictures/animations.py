@@ -9,7 +9,7 @@ import asyncio
 from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
 
 from cluster.sim.workers import WorkerDiedError, WorkerProcess
-from talk.deck.model import Deck, Live, pictures_of
+from talk.deck.model import Deck, Diagram, diagrams_of
 from talk.deck.vocabulary import MESH
 
 if TYPE_CHECKING:
@@ -24,12 +24,12 @@ Flood: TypeAlias = "tuple[FloodSeries, ...]"
 Played = TypeVar("Played")
 
 
-class FilmError(Exception):
+class AnimationError(Exception):
     """The simulation for an animation failed."""
 
 
 async def simulate_overlay(seed: int) -> Film:
-    """Simulate the overlay broadcasts in a worker process. Raise `FilmError` on failure."""
+    """Simulate the overlay broadcasts in a worker process. Raise `AnimationError` on failure."""
     from cluster.experiments.overlay.traces import BroadcastTrace
 
     return await _run_in_worker(
@@ -38,7 +38,7 @@ async def simulate_overlay(seed: int) -> Film:
 
 
 async def simulate_pipelines(seed: int) -> Flood:
-    """Simulate the three overloaded pipelines in a worker process. Raise `FilmError` on failure."""
+    """Simulate the three overloaded pipelines in a worker process. Raise `AnimationError` on failure."""
     from cluster.experiments.pairs.overload import FloodSeries
 
     return await _run_in_worker(
@@ -53,7 +53,9 @@ async def _run_in_worker(function: str, kind: type[Played], seed: int, descripti
     try:
         return await worker.request_async(seed)
     except WorkerDiedError:
-        raise FilmError(f"the worker process that simulates the {description} crashed") from None
+        raise AnimationError(
+            f"the worker process that simulates the {description} crashed"
+        ) from None
     finally:
         await worker.end()
 
@@ -64,7 +66,7 @@ ANIMATED_KINDS = frozenset({KIND, "quiz", FLOOD})
 """The kinds of diagram that are animated."""
 
 
-class FilmPlayer:
+class AnimationPlayer:
     """Holds a talk's precomputed animations, and tracks the playback position of the visible one.
 
     Playback restarts whenever a diagram appears, and pauses while the display is frozen.
@@ -77,13 +79,13 @@ class FilmPlayer:
         self.error_message = ""
         """The error from a failed simulation, or an empty string."""
         self._task: asyncio.Task[None] | None = None
-        self._current: Live | None = None
+        self._current: Diagram | None = None
         self._shown_us = 0
         self._updated_s = 0.0
 
     def begin(self, deck: Deck) -> None:
         """Start computing the animations that the deck uses in the background."""
-        kinds = {live.kind for slide in deck.slides for live in pictures_of(slide)}
+        kinds = {live.kind for slide in deck.slides for live in diagrams_of(slide)}
         if kinds & {KIND, FLOOD} and self._task is None:
             self._task = asyncio.create_task(self._simulate(kinds))
 
@@ -91,33 +93,36 @@ class FilmPlayer:
         try:
             if KIND in kinds:
                 self.film = await simulate_overlay(self.seed)
-        except FilmError as error:
+        except AnimationError as error:
             self.error_message = str(error)
         try:
             if FLOOD in kinds:
                 self.flood = await simulate_pipelines(self.seed)
-        except FilmError as error:
+        except AnimationError as error:
             self.error_message = str(error)
 
-    async def made(self) -> tuple[Film, Flood]:
+    async def results(self) -> tuple[Film, Flood]:
         """Wait for the simulations, and return the overlay and pipeline data."""
         if self._task is not None:
             await self._task
         return self.film, self.flood
 
-    def shown_us(self, live: Live | None, now_s: float, *, frozen: bool) -> int:
+    def playback_us(self, diagram: Diagram | None, now_s: float, *, frozen: bool) -> int:
         """Update and return the playback position in microseconds. The stage calls this on every
         repaint.
         """
         elapsed_s, self._updated_s = now_s - self._updated_s, now_s
         not_ready = (
-            live is not None and live.kind == KIND and live.subject != MESH and not self.film
+            diagram is not None
+            and diagram.kind == KIND
+            and diagram.subject != MESH
+            and not self.film
         )
-        not_ready |= live is not None and live.kind == FLOOD and not self.flood
-        if live is None or live.kind not in ANIMATED_KINDS or not_ready:
+        not_ready |= diagram is not None and diagram.kind == FLOOD and not self.flood
+        if diagram is None or diagram.kind not in ANIMATED_KINDS or not_ready:
             self._current = None
-        elif live != self._current:
-            self._current, self._shown_us = live, 0
+        elif diagram != self._current:
+            self._current, self._shown_us = diagram, 0
         elif not frozen:
             self._shown_us += round(elapsed_s * 1_000_000)
         return self._shown_us if self._current is not None else 0

@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
-from talk.pictures.big_font import large
+from talk.pictures.big_font import render_large_text
 from talk.pictures.tiles import paint_centred, paint_legend
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
@@ -92,7 +92,7 @@ def _large_digits(scene: Scene, figures: list[_Figure], width: int, height: int)
     Return an empty list if they don't fit.
     """
     for rows_max in (height, min(height, 3)) if scene.glyphs != "ascii" else ():
-        digits = [large(figure.value, width, rows_max) or [] for figure in figures]
+        digits = [render_large_text(figure.value, width, rows_max) or [] for figure in figures]
         if all(digits) and len(set(map(len, digits))) == 1:
             return digits
     return []

@@ -41,8 +41,8 @@ _CLIENTS, _NODE, _MASTER = "accent", "node.bg", "crown"
 class _Grid:
     """A painter for tiles and arrows on a grid of three rows."""
 
-    def __init__(self, frame: Frame, scene: Scene, box: Box, down: str) -> None:
-        self.frame, self.scene, self.box, self.down = frame, scene, box, down
+    def __init__(self, frame: Frame, scene: Scene, box: Box, dead_node: str) -> None:
+        self.frame, self.scene, self.box, self.down = frame, scene, box, dead_node
         self.tile_rows = next((rows for rows in (5, 3) if 3 * rows <= box.height), 1)
         self.pitch = max(self.tile_rows, min(self.tile_rows + 2, box.height // 3))
         self.top = box.y + (box.height - 2 * self.pitch - self.tile_rows) // 2
@@ -268,11 +268,11 @@ _PAINTERS: Final[dict[str, Callable[[_Grid], str]]] = {
 
 
 def paint_architecture(
-    scene: Scene, stop: str, width: int, height: int, *, down: str = ""
+    scene: Scene, architecture: str, width: int, height: int, *, dead_node: str = ""
 ) -> Frame | None:
-    """Draw the diagram of the architecture named by `stop`.
+    """Draw the diagram of the architecture named by `architecture`.
 
-    The node named by `down` is drawn as dead. Return None if the diagram doesn't fit.
+    The node named by `dead_node` is drawn as dead. Return None if the diagram doesn't fit.
     """
     if width < WIDTH_MIN or height < ROWS_MIN:
         return None
@@ -281,9 +281,9 @@ def paint_architecture(
     strip_gap = 1 if height >= 14 else 0
     margin = max(0, width - 100) // 2
     box = Box(margin, 0, width - 2 * margin, height - 2 - gap - strip_gap)
-    sentence = _PAINTERS[stop](_Grid(frame, scene, box, down))
+    sentence = _PAINTERS[architecture](_Grid(frame, scene, box, dead_node))
     paint_centred(frame, box, box.bottom + gap, sentence, "title", bold=True)
-    _paint_strip(frame, height - 1, "standby" if stop == "split-brain" else stop)
+    _paint_strip(frame, height - 1, "standby" if architecture == "split-brain" else architecture)
     return frame
 
 

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from talk.deck.grammar.live_block import BAR_VALUE
 from talk.deck.grammar.tokens import parse_number
 from talk.deck.vocabulary import BAR_OPTIONS
-from talk.pictures.big_font import large
+from talk.pictures.big_font import render_large_text
 from talk.pictures.tiles import paint_centred, paint_legend
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit
@@ -82,7 +82,7 @@ def draw_bars(frame: Frame, box: Box, bars: Sequence[Bar], glyphs: GlyphSet) -> 
     unit_width = max(text_width(bar.unit.strip()) for bar in bars) + 1
     available = box.width - label_width - 2 - unit_width - 2
     texts = [_format_value(bar.value) for bar in bars]
-    figures = [large(text, box.width, TALL) or [text] for text in texts]
+    figures = [render_large_text(text, box.width, TALL) or [text] for text in texts]
     widest = max(len(rows[0]) for rows in figures)
     is_tall = pitch >= TALL and glyphs != "ascii" and available - widest >= BAR_MIN
     if not is_tall:

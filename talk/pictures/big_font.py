@@ -69,7 +69,7 @@ _SPACE: Final = 2
 """Width of a space in pixels, in addition to the one-pixel gap after each character."""
 
 
-def large(text: str, width: int, height: int) -> list[str] | None:
+def render_large_text(text: str, width: int, height: int) -> list[str] | None:
     """Render text as large capital letters made of block characters.
 
     Return None if the text doesn't fit in `width` columns and `height` rows. The letters use full

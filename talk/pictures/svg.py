@@ -50,9 +50,9 @@ _encoder = msgspec.json.Encoder()
 update_decoder: Final = msgspec.json.Decoder(SvgUpdate)
 
 
-def encode_update(drawn: SvgUpdate) -> bytes:
+def encode_update(update: SvgUpdate) -> bytes:
     """Encode an update for the page server as JSON with a four-byte length prefix."""
-    body = _encoder.encode(drawn)
+    body = _encoder.encode(update)
     return len(body).to_bytes(4, "big") + body
 
 
@@ -71,18 +71,18 @@ class SvgCanvas:
         self._row_versions: list[int] = []
         self._encoded_updates: dict[int, str] = {}
 
-    def apply(self, drawn: SvgUpdate) -> None:
+    def apply(self, update: SvgUpdate) -> None:
         """Apply an update. An update that changes the frame size must contain every row."""
-        if not (0 <= drawn.width <= CELLS_MAX and 0 <= drawn.height <= CELLS_MAX):
+        if not (0 <= update.width <= CELLS_MAX and 0 <= update.height <= CELLS_MAX):
             return
         self.version += 1
         self._encoded_updates.clear()
-        if (drawn.width, drawn.height) != (self._latest.width, self._latest.height):
-            self._rows = [[] for _ in range(drawn.height)]
-            self._row_versions = [self.version] * drawn.height
-        self._latest = drawn
-        for y, row in drawn.rows.items():
-            if 0 <= y < drawn.height:
+        if (update.width, update.height) != (self._latest.width, self._latest.height):
+            self._rows = [[] for _ in range(update.height)]
+            self._row_versions = [self.version] * update.height
+        self._latest = update
+        for y, row in update.rows.items():
+            if 0 <= y < update.height:
                 self._rows[y] = row
                 self._row_versions[y] = self.version
 

@@ -31,7 +31,7 @@ faster.
 """
 
 
-class HallPage:
+class AudiencePage:
     """The audience page that `talk --serve` provides."""
 
     def __init__(
@@ -63,7 +63,7 @@ class HallPage:
         return f"{audience} can watch at {self.address}"
 
     @property
-    def watched(self) -> bool:
+    def has_viewers(self) -> bool:
         return bool(self._viewers)
 
     async def start(self) -> None:

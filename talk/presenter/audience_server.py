@@ -25,15 +25,15 @@ NICE: Final = 5
 """
 
 
-class HallSite(Site):
+class AudienceSite(Site):
     folder = "talk.presenter.page"
     names = ("audience.html", "audience.css", "audience.js")
     viewers_max = VIEWS_MAX
     compress = False  # Compression would be repeated for every viewer.
 
-    def __init__(self, options: SiteOptions, handover: socket.socket) -> None:
+    def __init__(self, options: SiteOptions, channel: socket.socket) -> None:
         super().__init__(options.host, options.token, SvgCanvas())
-        self._handover = handover
+        self._handover = channel
         self._reader_task: asyncio.Task[None] | None = None
 
     async def end(self, reason: str = "") -> None:
@@ -78,7 +78,7 @@ class HallSite(Site):
 
 def main() -> int:
     os.nice(NICE)
-    return asyncio.run(run(HallSite))
+    return asyncio.run(run(AudienceSite))
 
 
 if __name__ == "__main__":

@@ -6,8 +6,20 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import Final
 
-from talk.deck.model import Act, Cue, Freeze, Hold, Live, Need, Say, Show, Slide, Step, Wait
-from talk.presenter.follower import BegunStep, PerformanceFollower
+from talk.deck.model import (
+    Act,
+    ClusterSpec,
+    Cue,
+    Diagram,
+    Freeze,
+    Hold,
+    Say,
+    Show,
+    Slide,
+    Step,
+    Wait,
+)
+from talk.presenter.follower import PerformanceFollower, StepTiming
 from talk.presenter.model import (
     LineState,
     StepLine,
@@ -38,12 +50,12 @@ def describe_step(step: Step) -> str:
             return f"sleep for {duration(step.us)}"
 
 
-def describe_diagram(live: Live) -> str:
-    return f"{live.kind} {live.subject}".rstrip()
+def describe_diagram(diagram: Diagram) -> str:
+    return f"{diagram.kind} {diagram.subject}".rstrip()
 
 
 def step_lines(
-    director: Director, follower: PerformanceFollower, now: int, stretch: float
+    director: Director, follower: PerformanceFollower, now: int, slowdown: float
 ) -> list[StepLine]:
     """Return a status line for each step of the current slide's cues. `now` is the cluster's clock."""
     result: list[StepLine] = []
@@ -51,8 +63,8 @@ def step_lines(
     for place, run in enumerate(director.runs):
         timing = follower.steps[place] if place < len(follower.steps) else {}
         for index, step in enumerate(run.cue.steps):
-            line = _step_line(run, index, step, timing.get(index), now, stretch)
-            if line.state == "then" and not run.over:
+            line = _step_line(run, index, step, timing.get(index), now, slowdown)
+            if line.state == "then" and not run.has_ended:
                 line = _upcoming_line(director, run, index, step, first=not ahead)
                 ahead = True
             result.append(line)
@@ -65,7 +77,7 @@ def _upcoming_line(
     state: LineState = "next" if first else "then"
     if run.state == "pending" and index == 0:
         return StepLine(
-            state, describe_step(step), describe_trigger(run.cue, back=director.came_back)
+            state, describe_step(step), describe_trigger(run.cue, returning=director.came_back)
         )
     return StepLine(
         state,
@@ -78,9 +90,9 @@ def _describe_timeout(step: Step) -> str:
     return f"within {number(step.within_us / 1e6)} s" if isinstance(step, Wait) else ""
 
 
-def describe_trigger(cue: Cue, *, back: bool) -> str:
+def describe_trigger(cue: Cue, *, returning: bool) -> str:
     trigger = cue.trigger
-    if back or trigger.kind == "key":
+    if returning or trigger.kind == "key":
         return "press space"
     if trigger.kind == "after":
         return f"{number(trigger.delay_us / 1e6)} s after the slide is entered"
@@ -90,7 +102,7 @@ def describe_trigger(cue: Cue, *, back: bool) -> str:
 
 
 def _step_line(
-    run: CueRun, index: int, step: Step, timing: BegunStep | None, now: int, stretch: float
+    run: CueRun, index: int, step: Step, timing: StepTiming | None, now: int, slowdown: float
 ) -> StepLine:
     """Return the line that the presenter view shows for one step of a slide's script.
 
@@ -99,14 +111,16 @@ def _step_line(
     text = describe_step(step)
     started_s = timing.began_s if timing is not None else -1.0
     if run.state == "pending" or index > run.at:
-        return StepLine("skipped" if run.over else "then", text, "not run" if run.over else "")
+        return StepLine(
+            "skipped" if run.has_ended else "then", text, "not run" if run.has_ended else ""
+        )
     if index < run.at:
         return _finished_line(
-            step, text, started_s, timing.took_us if timing is not None else 0, stretch
+            step, text, started_s, timing.took_us if timing is not None else 0, slowdown
         )
     match run.state:
         case "failed":
-            return StepLine("failed", text, run.said or "the step failed", started_s)
+            return StepLine("failed", text, run.message or "the step failed", started_s)
         case "skipped":
             return StepLine("skipped", text, "skipped", started_s)
         case "holding":
@@ -114,20 +128,20 @@ def _step_line(
         case "waiting" | "late":
             state: LineState = "late" if run.state == "late" else "now"
             return StepLine(
-                state, text, _describe_wait(step, now - run.step_began, stretch), started_s
+                state, text, _describe_wait(step, now - run.step_began, slowdown), started_s
             )
         case _:
             return StepLine("now", text, duration(max(0, now - run.step_began)), started_s)
 
 
 def _finished_line(
-    step: Step, text: str, started_s: float, duration_us: int, stretch: float
+    step: Step, text: str, started_s: float, duration_us: int, slowdown: float
 ) -> StepLine:
     match step:
         case Act():
             return StepLine("done", text, f"done in {duration(duration_us)}", started_s)
         case Wait(within_us=within):
-            late = duration_us > within * stretch
+            late = duration_us > within * slowdown
             timing_text = f"{duration(duration_us)}, limit {number(within / 1e6)} s"
             return StepLine(
                 "late" if late else "done",
@@ -141,13 +155,13 @@ def _finished_line(
             return StepLine("done", text, "", started_s)
 
 
-def _describe_wait(step: Step, waited: int, stretch: float) -> str:
-    so_far = f"{max(0, waited) / 1e6:.1f} s"
+def _describe_wait(step: Step, waited_us: int, slowdown: float) -> str:
+    so_far = f"{max(0, waited_us) / 1e6:.1f} s"
     if not isinstance(step, Wait):
         return so_far
     allowed = f"{number(step.within_us / 1e6)} s"
-    if stretch >= 1.05:
-        allowed += f" × {stretch:.1f} on this machine"
+    if slowdown >= 1.05:
+        allowed += f" × {slowdown:.1f} on this machine"
     return f"{so_far} of {allowed}"
 
 
@@ -181,7 +195,7 @@ def describe_space_key(director: Director) -> str:
         if run.state in ("running", "waiting", "late"):
             step_text = describe_step(run.step) if run.step is not None else "a cue"
             return f"press twice to skip “{step_text}”"
-    following = director.following
+    following = director.next_slide
     if following is None:
         return "no effect on the last slide"
     return f"next slide: {following.title}"
@@ -217,11 +231,11 @@ def plain_lines(slide: Slide, step: int | None = None, *, code: bool = True) -> 
     return result
 
 
-def describe_entry(slide: Slide, need: Need | None) -> str:
+def describe_entry(slide: Slide, spec: ClusterSpec | None) -> str:
     """Describe what happens to the cluster when a slide is entered."""
     parts: list[str] = []
-    if slide.need is not None and need is not None:
-        parts.append(f"{need.nodes} nodes, {need.architecture}")
+    if slide.need is not None and spec is not None:
+        parts.append(f"{spec.nodes} nodes, {spec.architecture}")
     for cue in slide.cues:
         acts = [step for step in cue.steps if isinstance(step, Act)]
         if cue.trigger.kind == "enter" and acts:

@@ -12,7 +12,7 @@ STARTUP_SAMPLES_MAX: Final = 20
 """Number of recent cluster startup times to keep. Their median estimates the next startup."""
 
 
-class BegunStep(Struct, frozen=True):
+class StepTiming(Struct, frozen=True):
     """The timing of a cue step that has started."""
 
     began_s: float
@@ -26,7 +26,7 @@ class BegunStep(Struct, frozen=True):
 def _is_timed_slide(director: Director) -> bool:
     """Return whether the current slide counts toward the talk's planned time."""
     slide = director.slide
-    return not (slide.still or slide.question or slide.appendix)
+    return not (slide.skipped or slide.question or slide.appendix)
 
 
 class PerformanceFollower:
@@ -42,7 +42,7 @@ class PerformanceFollower:
         """Seconds spent on each slide."""
         self.readies: list[float] = []
         """Recent cluster startup times, in seconds."""
-        self.steps: list[dict[int, BegunStep]] = []
+        self.steps: list[dict[int, StepTiming]] = []
         """For each cue of the current slide, the steps that have started, by index."""
         self.first = 1
         """Index of the slide at which the talk started. This is the second slide unless the speaker
@@ -115,10 +115,10 @@ class PerformanceFollower:
         since = before.step_began if before is not None and before.state != "pending" else run.began
         for index in range(first, run.at):
             started_s = steps[index].began_s if index in steps else step_started_s
-            steps[index] = BegunStep(
+            steps[index] = StepTiming(
                 started_s, max(0, run.step_began - since) if index == first else 0
             )
         if run.at < len(run.cue.steps):
             started_s = steps[run.at].began_s if run.at in steps else step_started_s
-            duration_us = max(0, run.ended - run.step_began) if run.over else -1
-            steps[run.at] = BegunStep(started_s, duration_us)
+            duration_us = max(0, run.ended - run.step_began) if run.has_ended else -1
+            steps[run.at] = StepTiming(started_s, duration_us)

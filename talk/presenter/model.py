@@ -24,7 +24,7 @@ PresenterCommand = Literal["next", "back", "go", "again", "recording", "still", 
 class PresenterKey(Struct, frozen=True, forbid_unknown_fields=True):
     """A key press in a presenter view."""
 
-    do: PresenterCommand
+    command: PresenterCommand = msgspec.field(name="do")
     slide: int = 0
     """The target slide of a `go` command, counted from 1."""
 
@@ -40,7 +40,7 @@ class StageKeys(Protocol):
         """Whether the live diagram is hidden."""
         ...
 
-    def press(self, do: PresenterCommand, slide: int = 0) -> None: ...
+    def press(self, command: PresenterCommand, slide: int = 0) -> None: ...
 
 
 key_decoder: Final = msgspec.json.Decoder(PresenterKey)
@@ -94,7 +94,7 @@ class SlideLine(Struct, frozen=True):
 class StepLine(Struct, frozen=True):
     state: LineState
     text: str
-    said: str = ""
+    detail: str = msgspec.field(name="said", default="")
     """The step's result, timeout or trigger."""
     at_s: float = -1.0
     """Start time of the step on the talk's timer, or a negative value if it hasn't started."""
@@ -114,7 +114,7 @@ class Fallback(Struct, frozen=True):
 
     key: str
     text: str
-    can: bool = True
+    available: bool = msgspec.field(name="can", default=True)
 
 
 class NextSlide(Struct, frozen=True):
@@ -140,13 +140,13 @@ class TalkClocks(Struct, frozen=True):
     """Seconds planned for the current slide."""
     behind_s: int
     """Seconds behind schedule. A negative value means ahead of schedule."""
-    against: Against
+    baseline: Against = msgspec.field(name="against")
     """The baseline for `behind_s`. Empty if there is none, as on a question slide or before the
     timer starts.
     """
-    due: float
+    time_share: float = msgspec.field(name="due")
     """Fraction of the talk's time that has elapsed, from 0 to 1."""
-    here: float
+    plan_share: float = msgspec.field(name="here")
     """Fraction of the plan that has been presented, from 0 to 1."""
     running: bool = False
     """Whether the timer has started."""
@@ -171,7 +171,7 @@ class PresenterMoment(Struct, frozen=True, tag="desk"):
     notice: str
     space: str
     """Description of what the space bar does now."""
-    following: NextSlide | None
+    next_slide: NextSlide | None = msgspec.field(name="following")
     cues: tuple[StepLine, ...]
     claims: tuple[ClaimLine, ...]
     cluster: str
@@ -182,7 +182,7 @@ class PresenterMoment(Struct, frozen=True, tag="desk"):
     clocks: TalkClocks
     spent_s: tuple[int, ...]
     """Seconds spent on each slide so far."""
-    ways: tuple[Fallback, ...]
+    fallbacks: tuple[Fallback, ...] = msgspec.field(name="ways")
     viewers: int = 1
     """Number of connected presenter views."""
     position: str = ""

@@ -81,16 +81,16 @@ class NotesSite(Site):
         self,
         host: str,
         token: str,
-        first: str,
-        do: Callable[[PresenterKey], None],
-        stage: Callable[[], str] = lambda: "",
+        initial_message: str,
+        command: Callable[[PresenterKey], None],
+        render_stage: Callable[[], str] = lambda: "",
     ) -> None:
         self._moment = LatestText()
         super().__init__(host, token, self._moment)
-        self._initial_message = first
+        self._initial_message = initial_message
         """The first message that each view receives."""
-        self._on_key = do
-        self._stage = stage
+        self._on_key = command
+        self._stage = render_stage
         """Callback that returns the current slide as SVG, or an empty string before the first
         frame.
         """
@@ -223,7 +223,7 @@ class Notes:
         self,
         performance: Performance,
         keys: StageKeys,
-        pace: TalkTimings = UNKNOWN,
+        timings: TalkTimings = UNKNOWN,
         clock: Callable[[], float] = monotonic,
         stage: Painted | None = None,
     ) -> None:
@@ -231,9 +231,9 @@ class Notes:
         self._stage = stage
         self._svg_cache: tuple[Frame, str] | None = None
         self._keys = keys
-        self._timings = pace
+        self._timings = timings
         self._clock = clock
-        self._programme = build_programme(performance.deck, pace)
+        self._programme = build_programme(performance.deck, timings)
         self.follower = PerformanceFollower(len(performance.deck.slides))
         self._site: NotesSite | None = None
         self._address = ""
@@ -302,7 +302,7 @@ class Notes:
             self._site.publish(text.decode())
 
     def _forward_key(self, key: PresenterKey) -> None:
-        self._keys.press(key.do, key.slide)
+        self._keys.press(key.command, key.slide)
         self._snapshot_s = -1.0
 
     def _stage_svg(self) -> str:
@@ -330,7 +330,7 @@ class Notes:
             await site.stop()
 
 
-def machine_load(batteries: Path = BATTERIES) -> str:
+def machine_load(power_supply_dir: Path = BATTERIES) -> str:
     """Describe this machine's load average and, if it has a battery, the charge level."""
     parts: list[str] = []
     try:
@@ -338,7 +338,7 @@ def machine_load(batteries: Path = BATTERIES) -> str:
         parts.append(f"load {load:.1f} on {os.cpu_count() or 1} processors")
     except OSError:
         pass
-    for capacity in sorted(batteries.glob("BAT*/capacity"))[:1]:
+    for capacity in sorted(power_supply_dir.glob("BAT*/capacity"))[:1]:
         try:
             parts.append(f"battery {int(capacity.read_text())}%")
         except (OSError, ValueError):

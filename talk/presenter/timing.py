@@ -25,7 +25,7 @@ from talk.rehearsal import TalkTimings, slide_names
 ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"
 
 
-def build_programme(deck: Deck, pace: TalkTimings) -> Programme:
+def build_programme(deck: Deck, timings: TalkTimings) -> Programme:
     plans = _planned_seconds(deck)
     unique_names = slide_names(deck.slides)
     cards: list[SlideCard] = []
@@ -39,8 +39,8 @@ def build_programme(deck: Deck, pace: TalkTimings) -> Programme:
             # letter.
             more = answers[slide.question] = answers.get(slide.question, 0) + 1
             label = str(slide.question) + (ALPHABET[more - 1] if 1 < more <= len(ALPHABET) else "")
-        live = bool(slide.lives)
-        usual = pace.median_seconds(unique_names[place])
+        live = bool(slide.diagrams)
+        usual = timings.median_seconds(unique_names[place])
         cards.append(
             SlideCard(
                 slide.number,
@@ -54,11 +54,11 @@ def build_programme(deck: Deck, pace: TalkTimings) -> Programme:
             )
         )
     total = deck.seconds or sum(plans)
-    return Programme(deck.title, tuple(cards), total, len(pace.timings))
+    return Programme(deck.title, tuple(cards), total, len(timings.timings))
 
 
 def _card_kind(slide: Slide) -> CardKind:
-    if slide.still:
+    if slide.skipped:
         return "still"
     if slide.question:
         return "question"
@@ -80,55 +80,57 @@ def _planned_seconds(deck: Deck) -> list[float]:
 
 
 def talk_clocks(
-    deck: Programme, place: int, follower: PerformanceFollower, now_s: float
+    programme: Programme, slide_index: int, follower: PerformanceFollower, now_s: float
 ) -> TalkClocks:
     """Compare the elapsed time with the plan or, if available, with earlier rehearsals."""
     elapsed = follower.elapsed(now_s)
-    card = deck.cards[max(0, place)]
+    card = programme.cards[max(0, slide_index)]
     against: Against = "" if not follower.running or card.kind != "walked" else "plan"
-    if against and deck.rehearsals and card.usual_s is not None:
+    if against and programme.rehearsals and card.usual_s is not None:
         against = "rehearsal"
     # Slides that were skipped by starting later don't put the speaker ahead of schedule.
-    first = max(1, min(follower.first, place))
-    skipped = sum(card.plan_s for card in deck.cards[:first])
-    total = max(0.0, deck.total_s - skipped)
+    first = max(1, min(follower.first, slide_index))
+    skipped = sum(card.plan_s for card in programme.cards[:first])
+    total = max(0.0, programme.total_s - skipped)
     before, here = 0.0, 0.0
-    for other in deck.cards[first : place + 1]:
+    for other in programme.cards[first : slide_index + 1]:
         if other.kind == "walked":
             before += here
             here = _expected_seconds(other, against)
-    if against == "plan" and not deck.total_s:
+    if against == "plan" and not programme.total_s:
         against = ""
     behind = max(0.0, elapsed - before - here) - max(0.0, before - elapsed)
-    spent = follower.spent[max(0, place)]
-    length = max(total, sum(card.plan_s for card in deck.cards[first:]))
-    done = _completed_seconds(deck.cards, first, place, spent)
+    spent = follower.spent[max(0, slide_index)]
+    length = max(total, sum(card.plan_s for card in programme.cards[first:]))
+    done = _completed_seconds(programme.cards, first, slide_index, spent)
     return TalkClocks(
         elapsed_s=int(elapsed),
         total_s=int(total),
         slide_s=int(spent),
         planned_s=int(card.plan_s),
         behind_s=int(behind) if against else 0,
-        against=against,
-        due=min(1.0, elapsed / length) if length else 0.0,
-        here=min(1.0, done / length) if length else 0.0,
+        baseline=against,
+        time_share=min(1.0, elapsed / length) if length else 0.0,
+        plan_share=min(1.0, done / length) if length else 0.0,
         running=follower.running,
     )
 
 
-def _expected_seconds(card: SlideCard, against: Against) -> float:
-    if against == "rehearsal" and card.usual_s is not None:
+def _expected_seconds(card: SlideCard, baseline: Against) -> float:
+    if baseline == "rehearsal" and card.usual_s is not None:
         return card.usual_s
     return card.plan_s
 
 
-def _completed_seconds(cards: Sequence[SlideCard], first: int, place: int, spent: float) -> float:
+def _completed_seconds(
+    cards: Sequence[SlideCard], first: int, slide_index: int, spent: float
+) -> float:
     """Return how far the talk has progressed through its schedule, in seconds.
 
     The result is the sum of two parts. The first is the planned time of the earlier slides,
     starting at index `first`. The second is the time spent on the current slide, which counts only
     up to that slide's planned time.
     """
-    before = sum(card.plan_s for card in cards[first:place])
-    card = cards[max(0, place)]
+    before = sum(card.plan_s for card in cards[first:slide_index])
+    card = cards[max(0, slide_index)]
     return before + min(spent, card.plan_s)

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
-from talk.deck.model import Act, Need
+from talk.deck.model import Act, ClusterSpec
 from tui.view.model import ClusterView
 
 Progress = Callable[[str], None]
@@ -32,9 +32,9 @@ class TalkBackendError(Exception):
 class ActResult(Struct, frozen=True):
     """The result of an action that a backend performed."""
 
-    said: str
+    message: str
     """A past-tense description of what was done."""
-    played: PairRecord | None = None
+    pair_record: PairRecord | None = None
     """The experiment's result, if the action was `play`."""
 
 
@@ -78,8 +78,10 @@ class TalkBackend(Protocol):
         """Return the cluster events (facts) that arrived since the last call."""
         ...
 
-    async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:
-        """Get a cluster ready for slide number `slide`. The cluster matches `need`, has converged
+    async def prepare(
+        self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
+    ) -> bool:
+        """Get a cluster ready for slide number `slide`. The cluster matches `spec`, has converged
         and has no faults.
 
         Return True if a new cluster was started. In that case, all earlier events are obsolete.
@@ -95,8 +97,8 @@ class TalkBackend(Protocol):
         """Perform a cue's action on the cluster. Raise `TalkBackendError` on failure."""
         ...
 
-    async def pass_time(self, us: int) -> None:
-        """Advance the cluster's clock by about `us` microseconds."""
+    async def pass_time(self, duration_us: int) -> None:
+        """Advance the cluster's clock by about `duration_us` microseconds."""
         ...
 
     async def stop(self) -> None:

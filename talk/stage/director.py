@@ -21,12 +21,12 @@ from cluster.config import SECOND
 from talk.deck.grammar.conditions import node_number
 from talk.deck.model import (
     Act,
+    ClusterSpec,
     Cue,
     Deck,
+    Diagram,
     Freeze,
     Hold,
-    Live,
-    Need,
     Predicate,
     Say,
     Show,
@@ -51,9 +51,9 @@ class StageMoment(Struct, frozen=True):
     """The cluster's current time, in microseconds."""
     met: Callable[[Predicate], bool | None]
     """Callback that returns whether a condition is true, or None if that isn't known yet."""
-    stretch: float = 1.0
+    slowdown: float = 1.0
     """The measured slowdown factor of this machine, at least 1."""
-    stands: str | None = None
+    paused_at: str | None = None
     """The action before which a recording is paused. Empty at the end of the slide's recording, and
     None while the clock is running.
     """
@@ -66,18 +66,18 @@ class StageMoment(Struct, frozen=True):
         slightly later than it did in the rehearsal, so the recording can reach the next action
         before the sleep is over.
         """
-        if not self.stands:
-            return self.stands is not None
+        if not self.paused_at:
+            return self.paused_at is not None
         ahead = next((step for step in run.cue.steps[run.at :] if isinstance(step, Act)), None)
-        return ahead is not None and ahead.words == self.stands
+        return ahead is not None and ahead.words == self.paused_at
 
 
 class Prepare(Struct, frozen=True, tag="prepare"):
     """A command to prepare the cluster for a slide. The caller reports the result with
-    `Director.prepared`.
+    `Director.on_prepared`.
     """
 
-    need: Need
+    need: ClusterSpec
     fresh: bool
     """Whether to start a new cluster. Otherwise, the running cluster is reused if its faults can be
     undone.
@@ -118,7 +118,7 @@ class FallBack(Struct, frozen=True, tag="fall back"):
     """
 
     slide: int
-    why: str
+    reason: str
 
 
 Order = Prepare | Perform | Enter | Finish | FallBack
@@ -134,7 +134,7 @@ class CueRun(Struct, frozen=True):
     began: int = 0
     step_began: int = 0
     ended: int = 0
-    said: str = ""
+    message: str = ""
     """The result or error message of the cue's last action."""
     late_by: int = 0
     """The longest time by which a wait exceeded its timeout, in microseconds."""
@@ -152,7 +152,7 @@ class CueRun(Struct, frozen=True):
         return isinstance(self.step, Act) and not any(isinstance(s, Act) for s in before)
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether the cue has finished, failed or been skipped."""
         return self.state in OVER
 
@@ -184,14 +184,16 @@ TURN_MAX: Final = 64
 Waits = Literal["key", "cue", "cluster", "end"]
 
 
-def _retarget_step(step: Step, swap: Mapping[str, str]) -> Step:
-    """Return a copy of a step with its node names replaced according to `swap`."""
+def _retarget_step(step: Step, replacements: Mapping[str, str]) -> Step:
+    """Return a copy of a step with its node names replaced according to `replacements`."""
     match step:
         case Act(args=args):
-            named = (",".join(swap.get(name, name) for name in arg.split(",")) for arg in args)
+            named = (
+                ",".join(replacements.get(name, name) for name in arg.split(",")) for arg in args
+            )
             return replace(step, args=tuple(named))
         case Wait(predicate=predicate):
-            return replace(step, predicate=retarget_predicate(predicate, swap))
+            return replace(step, predicate=retarget_predicate(predicate, replacements))
         case _:
             return step
 
@@ -199,19 +201,19 @@ def _retarget_step(step: Step, swap: Mapping[str, str]) -> Step:
 class Director:
     """The state machine that moves through a deck's slides and runs their cues."""
 
-    def __init__(self, deck: Deck, *, alone: bool = False) -> None:
+    def __init__(self, deck: Deck, *, unattended: bool = False) -> None:
         self.deck = deck
-        self.alone = alone
+        self.alone = unattended
         """Whether the run is unattended, so that an overdue wait eventually fails."""
         self.place = -1
         self.step = 0
         """Number of pauses that have been passed on the current slide."""
         self.runs: list[CueRun] = []
         self.caption = ""
-        self.live: Live | None = None
+        self.live: Diagram | None = None
         self.frozen = False
         self.preparing = False
-        self.need: Need | None = None
+        self.need: ClusterSpec | None = None
         """The requirement that the cluster was last prepared for."""
         self.dirty = False
         """Whether an action has changed the cluster since it was prepared."""
@@ -249,12 +251,12 @@ class Director:
         return sum(bool(slide.part) for slide in self.deck.slides[: self.place + 1])
 
     @property
-    def following(self) -> Slide | None:
+    def next_slide(self) -> Slide | None:
         place = self._next_index() if self.place >= 0 else 0
         return self.deck.slides[place] if place is not None else None
 
     @property
-    def late(self) -> str:
+    def delay_warning(self) -> str:
         """A warning about the first scripted step that has waited too long for its condition. It is
         empty if no step is overdue.
         """
@@ -297,22 +299,26 @@ class Director:
 
     # --- key presses -----------------------------------------------------------------------------
 
-    def go_to(self, place: int, moment: StageMoment, *, back: bool = False) -> list[Order]:
-        """Open the slide at index `place`. If `back` is set, reveal all its text and make its cues
+    def go_to(
+        self, slide_index: int, moment: StageMoment, *, returning: bool = False
+    ) -> list[Order]:
+        """Open the slide at index `slide_index`. If `returning` is set, reveal all its text and make its cues
         wait for a key press.
         """
         if self.place >= 0 and self._is_main_slide(self.slide):
             self._return_index = self.place
-        return self._collect_orders(lambda: self._open_slide(place, moment, back=back, fresh=False))
-
-    def again(self, moment: StageMoment) -> list[Order]:
-        """Restart the current slide on a new cluster."""
         return self._collect_orders(
-            lambda: self._open_slide(self.place, moment, back=False, fresh=True)
+            lambda: self._open_slide(slide_index, moment, returning=returning, fresh=False)
         )
 
-    def replace_deck(self, deck: Deck, place: int, moment: StageMoment) -> list[Order]:
-        """Switch to an edited deck, and continue on the slide at index `place`.
+    def restart_slide(self, moment: StageMoment) -> list[Order]:
+        """Restart the current slide on a new cluster."""
+        return self._collect_orders(
+            lambda: self._open_slide(self.place, moment, returning=False, fresh=True)
+        )
+
+    def replace_deck(self, deck: Deck, slide_index: int, moment: StageMoment) -> list[Order]:
+        """Switch to an edited deck, and continue on the slide at index `slide_index`.
 
         If the edit changed the slide's live demo, the slide restarts, but text that was already
         revealed stays visible. Otherwise, the slide's cues keep running.
@@ -320,10 +326,10 @@ class Director:
         old, step = self.slide, self.step
         if self._return_index is not None:
             self._return_index = matching_slide(self.deck, self._return_index, deck)
-        self.deck, self.place = deck, place
+        self.deck, self.place = deck, slide_index
         if not has_same_demo(old, self.slide):
             self._open_slide(
-                place, moment, back=False, fresh=self.dirty and not self.slide.is_static
+                slide_index, moment, returning=False, fresh=self.dirty and not self.slide.is_static
             )
         self.step = self.slide.steps if step == old.steps else min(step, self.slide.steps)
         return self._collect_orders(lambda: None)
@@ -345,7 +351,7 @@ class Director:
     def _forward(self, moment: StageMoment) -> None:
         self.notice = ""
         if self.place < 0:
-            self._open_slide(0, moment, back=False, fresh=False)
+            self._open_slide(0, moment, returning=False, fresh=False)
             return
         if self.preparing and not (self.slide.is_static and self.step < self.slide.steps):
             self.notice = TOO_SOON
@@ -365,7 +371,7 @@ class Director:
                 self.notice = AT_LAST_SLIDE
             else:
                 returns = following == self._return_index and not self._is_main_slide(self.slide)
-                self._open_slide(following, moment, back=returns, fresh=False)
+                self._open_slide(following, moment, returning=returns, fresh=False)
 
     def _request_skip(self, run: int, moment: StageMoment) -> None:
         """Handle a key press during a running cue. The first press shows a warning, and the second
@@ -395,13 +401,13 @@ class Director:
         if self._return_index is not None and not self._is_main_slide(self.slide):
             before = [self._return_index]
         if before:
-            self._open_slide(before[-1], moment, back=True, fresh=False)
+            self._open_slide(before[-1], moment, returning=True, fresh=False)
         else:
             self.notice = AT_FIRST_SLIDE
 
     def _is_main_slide(self, slide: Slide) -> bool:
         """Return whether a slide is in the main sequence."""
-        return not (slide.still or slide.question or slide.appendix)
+        return not (slide.skipped or slide.question or slide.appendix)
 
     def _next_index(self) -> int | None:
         """Return the index of the next slide, or None at the end.
@@ -412,7 +418,7 @@ class Director:
         here = self.deck.slides[self.place]
         for place in range(self.place + 1, len(self.deck.slides)):
             slide = self.deck.slides[place]
-            if slide.still:
+            if slide.skipped:
                 continue
             if self._is_main_slide(slide) or (here.appendix and slide.appendix):
                 return place
@@ -464,7 +470,7 @@ class Director:
         self.entered = now
         self._skip_warned_at = None
         for number, run in enumerate(self.runs):
-            if run.state != "pending" and not run.over:
+            if run.state != "pending" and not run.has_ended:
                 state = "waiting" if run.state == "late" else run.state
                 self.runs[number] = replace(run, state=state, began=now, step_began=now)
         return [
@@ -475,32 +481,32 @@ class Director:
 
     # --- events ----------------------------------------------------------------------------------
 
-    def prepared(self, moment: StageMoment, trouble: str = "") -> list[Order]:
-        """Handle the end of cluster preparation. `trouble` is the error message if it failed."""
+    def on_prepared(self, moment: StageMoment, error: str = "") -> list[Order]:
+        """Handle the end of cluster preparation. `error` is the error message if it failed."""
 
         def apply() -> None:
             self.preparing = False
-            self.prepare_error = self.notice = trouble
-            if trouble:
+            self.prepare_error = self.notice = error
+            if error:
                 self.need = None
-                self._orders.append(FallBack(self.place, trouble))
+                self._orders.append(FallBack(self.place, error))
             self._enter_slide(moment)
 
         return self._collect_orders(apply)
 
     def on_action_result(
-        self, run: int, moment: StageMoment, said: str, *, done: bool = True
+        self, run: int, moment: StageMoment, message: str, *, succeeded: bool = True
     ) -> list[Order]:
-        """Handle the result of a cue's action. `said` describes the result, and `done` is false if
+        """Handle the result of a cue's action. `message` describes the result, and `succeeded` is false if
         the action failed.
         """
 
         def apply() -> None:
             if run >= len(self.runs) or self.runs[run].state != "running":
                 return  # The result belongs to an earlier slide.
-            self.runs[run] = replace(self.runs[run], said=said)
-            if not done:
-                self.notice = said
+            self.runs[run] = replace(self.runs[run], message=message)
+            if not succeeded:
+                self.notice = message
                 self._end_cue(run, "failed", moment)
             else:
                 self._advance_cue(run, moment)
@@ -548,7 +554,7 @@ class Director:
                 if waited >= us or moment.is_paused_for(run):
                     self._advance_cue(number, moment)
             case Wait() as wait:
-                allowed = round(wait.within_us * moment.stretch)
+                allowed = round(wait.within_us * moment.slowdown)
                 if moment.met(wait.predicate) is True:
                     self.runs[number] = replace(run, late_by=max(run.late_by, waited - allowed))
                     self._advance_cue(number, moment)
@@ -559,7 +565,7 @@ class Director:
                         self._orders.append(FallBack(self.place, reason))
                 elif self.alone and waited > TIMEOUT_FACTOR * allowed:
                     self.runs[number] = replace(
-                        run, said=f"timed out waiting for {wait.predicate.text}"
+                        run, message=f"timed out waiting for {wait.predicate.text}"
                     )
                     self._end_cue(number, "failed", moment)
             case Say() | Show() | Freeze() | Hold() | Act() | None:
@@ -567,32 +573,34 @@ class Director:
 
     # --- slides ----------------------------------------------------------------------------------
 
-    def _open_slide(self, place: int, moment: StageMoment, *, back: bool, fresh: bool) -> None:
-        self.place = max(0, min(place, len(self.deck.slides) - 1))
+    def _open_slide(
+        self, slide_index: int, moment: StageMoment, *, returning: bool, fresh: bool
+    ) -> None:
+        self.place = max(0, min(slide_index, len(self.deck.slides) - 1))
         slide = self.slide
-        self.step = slide.steps if back else 0
-        self._revisited = back
+        self.step = slide.steps if returning else 0
+        self._revisited = returning
         self.runs = [CueRun(cue) for cue in slide.cues]
         self.caption = ""
         self.frozen = False
-        self.live = slide.lives[0] if slide.lives else None
+        self.live = slide.diagrams[0] if slide.diagrams else None
         self._skip_warned_at = None
         self.visit += 1
-        need = self.deck.cluster_need(self.place)
+        need = self.deck.cluster_spec(self.place)
         if need is not None and slide.need is None and not fresh and slide.is_static:
             # A static slide keeps the running cluster. If there is none, prepare the next one in
             # advance.
-            need = self.deck.next_cluster_need(self.place) if self.need is None else None
+            need = self.deck.next_cluster_spec(self.place) if self.need is None else None
         if need is None and self.every:
-            need = Need()
+            need = ClusterSpec()
         if need is None:
             # If a cluster is still being prepared, the slide is entered when that finishes.
             if not self.preparing:
                 self._enter_slide(moment)
             return
-        matches = self.need is not None and self.need.same_as(need)
+        matches = self.need is not None and self.need.matches(need)
         # A modified cluster is reset only if this slide declares a requirement or is revisited.
-        needs_reset = self.dirty and (back or slide.need is not None)
+        needs_reset = self.dirty and (returning or slide.need is not None)
         restart = fresh or (need.fresh and slide.need is not None)
         if matches and not needs_reset and not restart and not self.every:
             if not self.preparing:

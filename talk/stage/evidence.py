@@ -52,9 +52,9 @@ class MeasuredValue(Struct, frozen=True):
 
     value: float | None
     """The value, or None if it isn't known."""
-    of: int = 0
-    """The total or sample size. `of_what` names its unit."""
-    of_what: str = ""
+    total: int = 0
+    """The total or sample size. `total_unit` names its unit."""
+    total_unit: str = ""
     fact: Fact | None = None
     """The fact that determined the value, if there is one."""
 
@@ -189,19 +189,21 @@ class FactsSince:
         self.silence_us = max(self.silence_us, self._silent_us)
         self.audits += max(0, load.audits - (before.audits if before is not None else 0))
 
-    def counted(self, sort: str) -> MeasuredValue:
-        """Return how many events of the category `sort` have arrived, together with the most recent
+    def counted(self, category: str) -> MeasuredValue:
+        """Return how many events of the category `category` have arrived, together with the most recent
         one.
         """
-        return MeasuredValue(float(self.counts[sort]), self.facts, REPORTS, self.last.get(sort))
+        return MeasuredValue(
+            float(self.counts[category]), self.facts, REPORTS, self.last.get(category)
+        )
 
     def _increment(self, category: str, fact: Fact, count: int = 1) -> None:
         self.counts[category] += count
         self.last[category] = fact
 
-    def _keep_first(self, kept: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
-        if len(kept) < KEPT_MAX:
-            kept.setdefault(key, fact)
+    def _keep_first(self, first_facts: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
+        if len(first_facts) < KEPT_MAX:
+            first_facts.setdefault(key, fact)
 
 
 class Evidence(Struct, frozen=True):

@@ -15,39 +15,39 @@ def _operations(evidence: Evidence, kind: str) -> list[KeyOperation]:
     return [operation for operation in evidence.since.keys.operations if operation.kind == kind]
 
 
-def _writes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _count_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
     writes = _operations(evidence, "put")
     return MeasuredValue(sum(write.outcome == "ok" for write in writes), len(writes), "writes")
 
 
-def _acks(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _count_acks(evidence: Evidence, _args: Args) -> MeasuredValue:
     writes = _operations(evidence, "put")
     return MeasuredValue(len(writes[-1].replicas), 1) if writes else UNKNOWN
 
 
-def _reads(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _count_reads(evidence: Evidence, _args: Args) -> MeasuredValue:
     reads = _operations(evidence, "get")
     answered = sum(read.outcome in ("ok", "absent") for read in reads)
     return MeasuredValue(answered, len(reads), "reads")
 
 
-def _returned(evidence: Evidence, args: Args) -> MeasuredValue:
+def _reads_returning(evidence: Evidence, args: Args) -> MeasuredValue:
     reads = _operations(evidence, "get")
     return MeasuredValue(sum(args[0] in read.values for read in reads), len(reads), "reads")
 
 
-def _values(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _count_values(evidence: Evidence, _args: Args) -> MeasuredValue:
     reads = _operations(evidence, "get")
     return MeasuredValue(len(reads[-1].values), 1) if reads else UNKNOWN
 
 
-def _copies(evidence: Evidence, args: Args) -> MeasuredValue:
+def _count_replicas(evidence: Evidence, args: Args) -> MeasuredValue:
     copies = evidence.since.keys.copies.get(args[0], ())
     newest = sum(relation(copy, copies) == "newest" for copy in copies)
     return MeasuredValue(newest, len(copies), "nodes")
 
 
-def _stores(evidence: Evidence, args: Args) -> MeasuredValue:
+def _node_stores_key(evidence: Evidence, args: Args) -> MeasuredValue:
     node, key = args
     for copy in evidence.since.keys.copies.get(key, ()):
         if copy.node == node and copy.held is not None:
@@ -55,7 +55,7 @@ def _stores(evidence: Evidence, args: Args) -> MeasuredValue:
     return UNKNOWN
 
 
-def _moved(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _measure_moved(evidence: Evidence, _args: Args) -> MeasuredValue:
     rings = [common_ring(view.nodes, view.at) for view in (evidence.since.view, evidence.view)]
     before, after = (
         {(number, ring.members[i]) for number, owners in enumerate(ring.owners) for i in owners}
@@ -69,14 +69,14 @@ def _moved(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 KEY_MEASURES: Final = (
-    Measure("writes", (), "", "writes of this step that were acknowledged", _writes, counted="write(s)", preposition="in"),
-    Measure("acks", (), "", "nodes that acknowledged the latest write", _acks, counted="node(s)", preposition="in"),
-    Measure("reads", (), "", "reads of this step that succeeded", _reads),
-    Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _returned),
-    Measure("values", (), "", "values that the latest read returned", _values, counted="value(s)", preposition="in"),
-    Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _copies, counted="node(s)", preposition="in"),
-    Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _stores, counted="value(s)", preposition="in"),
-    Measure("moved", (), "%", "share of partition replicas that moved to another node", _moved),
+    Measure("writes", (), "", "writes of this step that were acknowledged", _count_writes, noun="write(s)", preposition="in"),
+    Measure("acks", (), "", "nodes that acknowledged the latest write", _count_acks, noun="node(s)", preposition="in"),
+    Measure("reads", (), "", "reads of this step that succeeded", _count_reads),
+    Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _reads_returning),
+    Measure("values", (), "", "values that the latest read returned", _count_values, noun="value(s)", preposition="in"),
+    Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_replicas, noun="node(s)", preposition="in"),
+    Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _node_stores_key, noun="value(s)", preposition="in"),
+    Measure("moved", (), "%", "share of partition replicas that moved to another node", _measure_moved),
 )  # fmt: skip
 LESSON_MEASURES: Final = MEASURES | {measure.name: measure for measure in KEY_MEASURES}
 """All measures that the claims of a lesson can use, by name."""

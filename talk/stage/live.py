@@ -22,7 +22,7 @@ from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from cluster.runtime import clock
-from talk.deck.model import Act, Need
+from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import ActResult, Progress, TalkBackendError
 from talk.stage.pair_worker import PairWorkers
@@ -61,11 +61,11 @@ class LiveBackend:
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
-    def __init__(self, seed: int, players: PairWorkers | None = None) -> None:
+    def __init__(self, seed: int, workers: PairWorkers | None = None) -> None:
         self.seed = seed
-        self.players = players or PairWorkers(seed)
+        self.players = workers or PairWorkers(seed)
         self._demo: Demo | None = None
-        self._need: Need | None = None
+        self._need: ClusterSpec | None = None
         self._master: NodeId | None = None
         """The node that was the master when the slide first referred to `master`."""
         self._facts: deque[Fact] = deque(maxlen=FACTS_MAX)
@@ -104,7 +104,7 @@ class LiveBackend:
 
     async def prepare(
         self,
-        need: Need,
+        spec: ClusterSpec,
         *,
         fresh: bool,
         progress: Progress,
@@ -114,23 +114,23 @@ class LiveBackend:
         self._master = None
         if self._lag_task is None:
             self._lag_task = asyncio.create_task(self._measure_lag(), name="lag")
-        same = self._need is not None and self._need.same_as(need)
+        same = self._need is not None and self._need.matches(spec)
         if (
             self._demo is not None
             and same
             and not fresh
-            and await self._reset_cluster(self._demo, need)
+            and await self._reset_cluster(self._demo, spec)
         ):
             return False
         await self._stop_cluster()
-        progress(f"starting {need.nodes} node{'' if need.nodes == 1 else 's'}")
-        await self._start_cluster(need)
+        progress(f"starting {spec.nodes} node{'' if spec.nodes == 1 else 's'}")
+        await self._start_cluster(spec)
         return True
 
     def beginning(self) -> ClusterView:
         return ClusterView()
 
-    async def _reset_cluster(self, demo: Demo, need: Need) -> bool:
+    async def _reset_cluster(self, demo: Demo, spec: ClusterSpec) -> bool:
         """Undo all actions on the cluster. Return False if it can't be restored to its initial
         state.
         """
@@ -141,11 +141,11 @@ class LiveBackend:
                 await demo.undo()
         except LabError:
             return False
-        if len(demo.http_addresses_by_node()) != need.nodes:
+        if len(demo.http_addresses_by_node()) != spec.nodes:
             return False
         return await demo.lab.wait_until_serving() and await demo.lab.wait_for_hint_delivery()
 
-    async def _start_cluster(self, need: Need) -> None:
+    async def _start_cluster(self, spec: ClusterSpec) -> None:
         live = LiveSource()
 
         def on_fact(fact: Fact) -> None:
@@ -153,15 +153,15 @@ class LiveBackend:
             live.notice(fact)
 
         options = DemoOptions(
-            nodes=need.nodes,
+            nodes=spec.nodes,
             profile=self.profile,
             seed=self.seed,
-            answers_per_s=max(1.0, need.answers_per_s),
-            architecture=need.architecture,
-            rooms=need.rooms,
+            answers_per_s=max(1.0, spec.answers_per_s),
+            architecture=spec.architecture,
+            rooms=spec.rooms,
         )
         self._demo = demo = Demo(options, on_fact)
-        self._need = need
+        self._need = spec
         self._follow_task = asyncio.create_task(live.run(self._observe), name="follow")
         try:
             await demo.start()
@@ -172,7 +172,7 @@ class LiveBackend:
             raise TalkBackendError(
                 "the nodes started but do not agree on the ring; press N to try again"
             )
-        if need.architecture == "majority":
+        if spec.architecture == "majority":
             await self._wait_for_writes(demo, round(options.answers_per_s * SERVED_S))
 
     async def _wait_for_writes(self, demo: Demo, answers: int) -> None:
@@ -280,8 +280,8 @@ class LiveBackend:
             raise LabError(str(error)) from None
         return f"{name} is moving its partitions to other nodes."
 
-    async def pass_time(self, us: int) -> None:
-        await asyncio.sleep(us / 1e6)
+    async def pass_time(self, duration_us: int) -> None:
+        await asyncio.sleep(duration_us / 1e6)
 
     # --- shutdown --------------------------------------------------------------------------------
 

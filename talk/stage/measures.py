@@ -35,7 +35,7 @@ from tui.status.state.masters import leaders
 Args = tuple[str, ...]
 
 
-def answers(evidence: Evidence, _args: Args) -> MeasuredValue:
+def acknowledged_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -58,7 +58,7 @@ def availability(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(100 * since.successes / since.attempts, since.attempts, "operations")
 
 
-def silence(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_outage(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the longest period without a successful operation, in seconds."""
     since = evidence.since
     if since.load is None:
@@ -66,7 +66,7 @@ def silence(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(since.silence_us / 1e6, since.attempts)
 
 
-def lost(evidence: Evidence, _args: Args) -> MeasuredValue:
+def lost_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Count the lost writes: quiz answers that were acknowledged but couldn't be read back.
 
     The count is unknown until an audit has finished reading the answers back.
@@ -107,17 +107,17 @@ def _replica_counts(evidence: Evidence) -> tuple[int, ...]:
     return partitions_by_replica_count(evidence.view.nodes, consensus, evidence.now)
 
 
-def unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
+def unserved_partitions(evidence: Evidence, _args: Args) -> MeasuredValue:
     counts = _replica_counts(evidence)
     return MeasuredValue(float(counts[0]), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def short(evidence: Evidence, _args: Args) -> MeasuredValue:
+def under_replicated(evidence: Evidence, _args: Args) -> MeasuredValue:
     counts = _replica_counts(evidence)
     return MeasuredValue(float(sum(counts[:-1])), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def filling(evidence: Evidence, _args: Args) -> MeasuredValue:
+def partitions_in_transfer(evidence: Evidence, _args: Args) -> MeasuredValue:
     observers = live_observers(evidence.view.nodes, evidence.now)
     if not observers:
         return UNKNOWN
@@ -125,7 +125,7 @@ def filling(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(count), len(observers), "nodes")
 
 
-def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
+def unequal_trees(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Count the pairs of replicas that aren't known to be in sync.
 
     A pair counts if its Merkle trees differ, or if they haven't been compared since the measurement
@@ -144,11 +144,11 @@ def unequal(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(unequal_count), len(rows), "replica pairs")
 
 
-def repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
+def keys_repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
     return evidence.since.counted("keys-repaired")
 
 
-def share(evidence: Evidence, args: Args) -> MeasuredValue:
+def replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     if ring is None:
         return UNKNOWN
@@ -161,7 +161,7 @@ def share(evidence: Evidence, args: Args) -> MeasuredValue:
     )
 
 
-def largest(evidence: Evidence, _args: Args) -> MeasuredValue:
+def largest_share(evidence: Evidence, _args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     replica_counts = replicas_per_member(ring) if ring is not None else {}
     total = sum(replica_counts.values())
@@ -175,7 +175,7 @@ def largest(evidence: Evidence, _args: Args) -> MeasuredValue:
 # --- membership: views, failure detection and its cost ---------------------------------------------
 
 
-def views(evidence: Evidence, _args: Args) -> MeasuredValue:
+def distinct_views(evidence: Evidence, _args: Args) -> MeasuredValue:
     consensus = agreement(evidence.view, evidence.now)
     if not consensus.observers:
         return UNKNOWN
@@ -183,14 +183,14 @@ def views(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(different)), len(consensus.observers), "nodes")
 
 
-def rings(evidence: Evidence, _args: Args) -> MeasuredValue:
+def distinct_rings(evidence: Evidence, _args: Args) -> MeasuredValue:
     observers = live_observers(evidence.view.nodes, evidence.now)
     node_rings = [evidence.view.nodes[name].ring for name in observers]
     digests = {ring.digest for ring in node_rings if ring is not None}
     return MeasuredValue(float(len(digests)), len(node_rings), "nodes") if digests else UNKNOWN
 
 
-def members(evidence: Evidence, _args: Args) -> MeasuredValue:
+def alive_members(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the number of nodes that most of their peers consider alive."""
     consensus = agreement(evidence.view, evidence.now)
     alive = sum(consensus.state(name) is MemberState.ALIVE for name in consensus.subjects)
@@ -208,16 +208,16 @@ def _count_beliefs(evidence: Evidence, args: Args, *states: MemberState) -> Meas
     return MeasuredValue(float(count), len(others), "others")
 
 
-def suspecting(evidence: Evidence, args: Args) -> MeasuredValue:
+def peers_suspecting(evidence: Evidence, args: Args) -> MeasuredValue:
     doubted = (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
     return _count_beliefs(evidence, args, *doubted)
 
 
-def believing_dead(evidence: Evidence, args: Args) -> MeasuredValue:
+def peers_marking_dead(evidence: Evidence, args: Args) -> MeasuredValue:
     return _count_beliefs(evidence, args, MemberState.DEAD, MemberState.REMOVED)
 
 
-def believing_alive(evidence: Evidence, args: Args) -> MeasuredValue:
+def peers_marking_alive(evidence: Evidence, args: Args) -> MeasuredValue:
     return _count_beliefs(evidence, args, MemberState.ALIVE)
 
 
@@ -279,19 +279,19 @@ def _stage_duration(evidence: Evidence, args: Args, first: str, last: str) -> Me
     return MeasuredValue((stage.ended - began) / 1e6, 1, "incident")
 
 
-def noticed(evidence: Evidence, args: Args) -> MeasuredValue:
+def time_to_suspicion(evidence: Evidence, args: Args) -> MeasuredValue:
     return _stage_duration(evidence, args, "fault", "silent")
 
 
-def declared(evidence: Evidence, args: Args) -> MeasuredValue:
+def time_to_declared_dead(evidence: Evidence, args: Args) -> MeasuredValue:
     return _stage_duration(evidence, args, "fault", "suspected")
 
 
-def spread(evidence: Evidence, args: Args) -> MeasuredValue:
+def dissemination_time(evidence: Evidence, args: Args) -> MeasuredValue:
     return _stage_duration(evidence, args, "suspected", "dead")
 
 
-def back(evidence: Evidence, args: Args) -> MeasuredValue:
+def time_to_rejoin(evidence: Evidence, args: Args) -> MeasuredValue:
     # Filter by the time of the node's return, because its failure can be much older.
     began = evidence.since.at - 2_000_000
     candidates = [i.stage("back") for i in evidence.view.incidents if i.subject == args[0]]
@@ -307,7 +307,7 @@ def ring_changes(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(count), since.facts, REPORTS, since.last.get("ring-changes"))
 
 
-def messages(evidence: Evidence, _args: Args) -> MeasuredValue:
+def messages_per_node(evidence: Evidence, _args: Args) -> MeasuredValue:
     spans = evidence.since.pulses_us
     covered_us = sum(spans.values())
     if not covered_us:
@@ -315,7 +315,7 @@ def messages(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(sum(evidence.since.sent.values()) * 1e6 / covered_us, len(spans), "nodes")
 
 
-def lag(evidence: Evidence, _args: Args) -> MeasuredValue:
+def event_loop_lag(evidence: Evidence, _args: Args) -> MeasuredValue:
     if not evidence.since.pulses_us:
         return UNKNOWN
     return MeasuredValue(evidence.since.lag_us / 1e3, len(evidence.since.pulses_us), "nodes")
@@ -324,7 +324,7 @@ def lag(evidence: Evidence, _args: Args) -> MeasuredValue:
 # --- processes: nodes, masters, rooms --------------------------------------------------------------
 
 
-def running(evidence: Evidence, _args: Args) -> MeasuredValue:
+def running_nodes(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the number of running node processes, as observed by the launcher."""
     seen = [node.process for node in evidence.view.nodes.values()]
     if not any(state != "unknown" for state in seen):
@@ -342,7 +342,7 @@ def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(leaders(evidence.view, evidence.now))), len(observers), "nodes")
 
 
-def two_masters(evidence: Evidence, _args: Args) -> MeasuredValue:
+def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the seconds during which more than one node acted as master, since the measurement
     began.
     """
@@ -362,16 +362,16 @@ def two_masters(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(total / 1e6, len(terms), "terms")
 
 
-def terms_refused(evidence: Evidence, _args: Args) -> MeasuredValue:
+def stale_term_rejections(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the writes that were rejected because they came from a master with an old term."""
     return evidence.since.counted("terms-refused")
 
 
-def discarded(evidence: Evidence, _args: Args) -> MeasuredValue:
+def discarded_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
     return evidence.since.counted("writes-discarded")
 
 
-def queue(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_queue(evidence: Evidence, _args: Args) -> MeasuredValue:
     observers = live_observers(evidence.view.nodes, evidence.now)
     if not observers:
         return UNKNOWN
@@ -399,7 +399,7 @@ def rooms_unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(status.waiting) + len(status.failed)), status.total, "rooms")
 
 
-def rooms_twice(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_served_twice(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return (
         MeasuredValue(float(len(status.twice)), status.total, "rooms") if status.total else UNKNOWN
@@ -426,7 +426,7 @@ def restarts(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(durations_us)), evidence.since.facts, REPORTS)
 
 
-def restart(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the longest room restart in milliseconds, from the start of the restart until the
     room served requests.
     """
@@ -450,17 +450,21 @@ def escalations(evidence: Evidence, _args: Args) -> MeasuredValue:
     return evidence.since.counted("escalations")
 
 
-def handed_over(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_migrated(evidence: Evidence, _args: Args) -> MeasuredValue:
     return evidence.since.counted("rooms-handed-over")
 
 
-def handover(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_migration(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the longest downtime of a room handover in milliseconds, on the sending node's clock."""
-    lost = evidence.since.lost_us
-    return MeasuredValue(max(lost) / 1e3, len(lost), "handovers") if lost else UNKNOWN
+    lost_writes = evidence.since.lost_us
+    return (
+        MeasuredValue(max(lost_writes) / 1e3, len(lost_writes), "handovers")
+        if lost_writes
+        else UNKNOWN
+    )
 
 
-def merged(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_merged(evidence: Evidence, _args: Args) -> MeasuredValue:
     since = evidence.since
     return MeasuredValue(
         float(len(since.merged)), since.facts, REPORTS, since.last.get("names-won")
@@ -483,26 +487,26 @@ class Measure(Struct, frozen=True):
     """The unit that follows the value, or an empty string for a plain count."""
     says: str
     read: Read
-    whole: float = 0.0
+    ideal: float = 0.0
     """The ideal value of a measure that a slow machine alone can reduce, such as 100 for
     availability, or 0. The permitted shortfall is multiplied by the slowdown factor.
     """
-    counted: str = ""
+    noun: str = ""
     """The noun after the value, as in "0 unserved of 64 partitions". Text in parentheses is omitted
     if the value is 1."""
     preposition: str = "of"
-    """The word between `counted` and the total."""
+    """The word between `noun` and the total."""
     template: str = ""
     """A form of `says` with `{}` in place of the argument. Empty if it doesn't mention one."""
 
-    def allowed(self, bound: float, relation: Relation, stretch: float) -> float:
+    def relaxed_bound(self, bound: float, relation: Relation, slowdown: float) -> float:
         """Return a threshold for this metric, relaxed for a slow machine.
 
-        `stretch` is how many times slower than planned the machine is.
+        `slowdown` is how many times slower than planned the machine is.
         """
-        if not self.whole or relation not in (">", ">="):
+        if not self.ideal or relation not in (">", ">="):
             return bound
-        return max(0.0, self.whole - (self.whole - bound) * stretch)
+        return max(0.0, self.ideal - (self.ideal - bound) * slowdown)
 
 
 def _parameterized(
@@ -523,61 +527,61 @@ def _by_name(*measures: Measure) -> dict[str, Measure]:
 NODE: Final = ("NODE",)
 MEASURES: Final = _by_name(
     # Membership
-    Measure("views", (), "", "distinct membership views among reporting nodes", views, counted="view(s)", preposition="at"),
-    Measure("rings", (), "", "distinct rings among reporting nodes", rings, counted="ring(s)", preposition="at"),
-    Measure("members", (), "", "nodes that their peers consider alive", members, counted="alive"),
-    _parameterized("suspecting", NODE, "", "nodes that consider {} suspect or dead", suspecting),
-    _parameterized("believing-dead", NODE, "", "nodes that consider {} dead", believing_dead),
-    _parameterized("believing-alive", NODE, "", "nodes that consider {} alive", believing_alive),
-    Measure("suspicions", (), "", "suspicions raised", suspicions, counted="suspicion(s)", preposition="in"),
-    Measure("deaths", (), "", "times that a node declared another dead", deaths, counted="death(s)", preposition="in"),
-    _parameterized("deaths-of", NODE, "", "nodes that declared {} dead", deaths_of, counted="death(s)", preposition="in"),
-    Measure("refutations", (), "", "suspicions that the suspected node refuted", refutations, counted="refutation(s)", preposition="in"),
+    Measure("views", (), "", "distinct membership views among reporting nodes", distinct_views, noun="view(s)", preposition="at"),
+    Measure("rings", (), "", "distinct rings among reporting nodes", distinct_rings, noun="ring(s)", preposition="at"),
+    Measure("members", (), "", "nodes that their peers consider alive", alive_members, noun="alive"),
+    _parameterized("suspecting", NODE, "", "nodes that consider {} suspect or dead", peers_suspecting),
+    _parameterized("believing-dead", NODE, "", "nodes that consider {} dead", peers_marking_dead),
+    _parameterized("believing-alive", NODE, "", "nodes that consider {} alive", peers_marking_alive),
+    Measure("suspicions", (), "", "suspicions raised", suspicions, noun="suspicion(s)", preposition="in"),
+    Measure("deaths", (), "", "times that a node declared another dead", deaths, noun="death(s)", preposition="in"),
+    _parameterized("deaths-of", NODE, "", "nodes that declared {} dead", deaths_of, noun="death(s)", preposition="in"),
+    Measure("refutations", (), "", "suspicions that the suspected node refuted", refutations, noun="refutation(s)", preposition="in"),
     _parameterized("incarnations", NODE, "", "increments of the incarnation number by {}", incarnations),
-    Measure("noticed-s", NODE, "s", "time from the fault to the first suspicion", noticed),
-    _parameterized("declared-s", NODE, "s", "time from the fault until a node declared {} dead", declared),
-    _parameterized("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", spread),
-    _parameterized("back-s", NODE, "s", "time from a node's return until all nodes consider {} alive", back),
-    Measure("ring-changes", (), "", "times that a node switched to a new ring", ring_changes, counted="change(s)", preposition="in"),
-    Measure("messages-per-node", (), "/s", "messages sent per node per second", messages),
-    Measure("lag", (), "ms", "highest event loop lag of any node", lag),
+    Measure("noticed-s", NODE, "s", "time from the fault to the first suspicion", time_to_suspicion),
+    _parameterized("declared-s", NODE, "s", "time from the fault until a node declared {} dead", time_to_declared_dead),
+    _parameterized("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", dissemination_time),
+    _parameterized("back-s", NODE, "s", "time from a node's return until all nodes consider {} alive", time_to_rejoin),
+    Measure("ring-changes", (), "", "times that a node switched to a new ring", ring_changes, noun="change(s)", preposition="in"),
+    Measure("messages-per-node", (), "/s", "messages sent per node per second", messages_per_node),
+    Measure("lag", (), "ms", "highest event loop lag of any node", event_loop_lag),
     # Data
-    Measure("answers", (), "", "answers acknowledged", answers, counted="answer(s)", preposition="in"),
-    Measure("answers-failed", (), "", "answers that failed", answers_failed, counted="rejected"),
-    Measure("availability", (), "%", "share of finished operations that succeeded", availability, whole=100),
-    Measure("silence", (), "s", "longest period without a successful operation", silence),
-    Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost, counted="lost"),
-    Measure("hints", (), "", "hints stored for unreachable nodes", hints, counted="hint(s)", preposition="at"),
-    _parameterized("hints-for", NODE, "", "hints stored for {}", hints_for, counted="hint(s)", preposition="at"),
-    Measure("hints-stored", (), "", "traced writes that a fallback node stored as hints", hints_stored, counted="hint(s)", preposition="in"),
-    Measure("hints-delivered", (), "", "hints delivered to their owners", hints_delivered, counted="hint(s)", preposition="in"),
-    Measure("unserved", (), "", "partitions that no owner serves", unserved, counted="unserved"),
-    Measure("short", (), "", "partitions with at least one unavailable replica", short, counted="under-replicated"),
-    Measure("filling", (), "", "partitions being transferred", filling, counted="transfer(s)", preposition="at"),
-    Measure("unequal-trees", (), "", "replica pairs whose Merkle trees are not known to be equal", unequal, counted="unequal"),
-    Measure("keys-repaired", (), "", "keys repaired by anti-entropy", repaired, counted="key(s)", preposition="in"),
-    _parameterized("share", NODE, "%", "share of all partition replicas owned by {}", share),
-    Measure("largest-share", (), "x", "largest share of any node, divided by the mean", largest),
+    Measure("answers", (), "", "answers acknowledged", acknowledged_answers, noun="answer(s)", preposition="in"),
+    Measure("answers-failed", (), "", "answers that failed", answers_failed, noun="rejected"),
+    Measure("availability", (), "%", "share of finished operations that succeeded", availability, ideal=100),
+    Measure("silence", (), "s", "longest period without a successful operation", longest_outage),
+    Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost_writes, noun="lost"),
+    Measure("hints", (), "", "hints stored for unreachable nodes", hints, noun="hint(s)", preposition="at"),
+    _parameterized("hints-for", NODE, "", "hints stored for {}", hints_for, noun="hint(s)", preposition="at"),
+    Measure("hints-stored", (), "", "traced writes that a fallback node stored as hints", hints_stored, noun="hint(s)", preposition="in"),
+    Measure("hints-delivered", (), "", "hints delivered to their owners", hints_delivered, noun="hint(s)", preposition="in"),
+    Measure("unserved", (), "", "partitions that no owner serves", unserved_partitions, noun="unserved"),
+    Measure("short", (), "", "partitions with at least one unavailable replica", under_replicated, noun="under-replicated"),
+    Measure("filling", (), "", "partitions being transferred", partitions_in_transfer, noun="transfer(s)", preposition="at"),
+    Measure("unequal-trees", (), "", "replica pairs whose Merkle trees are not known to be equal", unequal_trees, noun="unequal"),
+    Measure("keys-repaired", (), "", "keys repaired by anti-entropy", keys_repaired, noun="key(s)", preposition="in"),
+    _parameterized("share", NODE, "%", "share of all partition replicas owned by {}", replica_share),
+    Measure("largest-share", (), "x", "largest share of any node, divided by the mean", largest_share),
     # Masters and rooms
-    Measure("running", (), "", "running node processes", running),
-    Measure("masters", (), "", "nodes that currently act as master", masters, counted="master(s)", preposition="among"),
-    Measure("two-masters", (), "s", "time with more than one master", two_masters),
-    Measure("terms-refused", (), "", "writes rejected because of an old term", terms_refused, counted="rejected", preposition="in"),
-    Measure("discarded", (), "", "acknowledged writes discarded to resynchronize with a new master", discarded, counted="discarded", preposition="in"),
-    Measure("queue", (), "", "longest request queue of any node", queue, counted="waiting", preposition="at"),
+    Measure("running", (), "", "running node processes", running_nodes),
+    Measure("masters", (), "", "nodes that currently act as master", masters, noun="master(s)", preposition="among"),
+    Measure("two-masters", (), "s", "time with more than one master", split_brain_time),
+    Measure("terms-refused", (), "", "writes rejected because of an old term", stale_term_rejections, noun="rejected", preposition="in"),
+    Measure("discarded", (), "", "acknowledged writes discarded to resynchronize with a new master", discarded_writes, noun="discarded", preposition="in"),
+    Measure("queue", (), "", "longest request queue of any node", longest_queue, noun="waiting", preposition="at"),
     Measure("rooms", (), "", "known rooms", rooms),
     Measure("rooms-served", (), "", "rooms that exactly one node serves", rooms_served),
-    Measure("rooms-unserved", (), "", "rooms that no node serves", rooms_unserved, counted="unserved"),
-    Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_twice, counted="served twice"),
+    Measure("rooms-unserved", (), "", "rooms that no node serves", rooms_unserved, noun="unserved"),
+    Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_served_twice, noun="served twice"),
     _parameterized("rooms-on", NODE, "", "rooms that {} runs", rooms_on),
-    Measure("crashes", (), "", "room processes that crashed", crashes, counted="crash(es)", preposition="in"),
-    Measure("restarts", (), "", "rooms restarted after a crash or a node failure", restarts, counted="restart(s)", preposition="in"),
-    Measure("restart", (), "ms", "longest room restart", restart),
+    Measure("crashes", (), "", "room processes that crashed", crashes, noun="crash(es)", preposition="in"),
+    Measure("restarts", (), "", "rooms restarted after a crash or a node failure", restarts, noun="restart(s)", preposition="in"),
+    Measure("restart", (), "ms", "longest room restart", longest_restart),
     _parameterized("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", answers_in),
-    Measure("escalations", (), "", "times that a supervisor gave up on its children", escalations, counted="escalation(s)", preposition="in"),
-    Measure("handed-over", (), "", "rooms handed over to another node with their state", handed_over, counted="moved", preposition="in"),
-    Measure("handover", (), "ms", "longest downtime of a room during a handover", handover),
-    Measure("merged", (), "", "duplicate rooms that were merged", merged, counted="merged", preposition="in"),
+    Measure("escalations", (), "", "times that a supervisor gave up on its children", escalations, noun="escalation(s)", preposition="in"),
+    Measure("handed-over", (), "", "rooms handed over to another node with their state", rooms_migrated, noun="moved", preposition="in"),
+    Measure("handover", (), "ms", "longest downtime of a room during a handover", longest_migration),
+    Measure("merged", (), "", "duplicate rooms that were merged", rooms_merged, noun="merged", preposition="in"),
 )  # fmt: skip
 
 

@@ -21,19 +21,19 @@ WORK_S: Final = 120
 """CPU time limit for one experiment, in seconds. An experiment normally takes a few seconds."""
 
 
-class PairOrder(Struct, frozen=True):
+class PairJob(Struct, frozen=True):
     """A request for a worker to run one experiment."""
 
     name: str
     seed: int
 
 
-def play_pair(order: PairOrder, tell: Progress) -> PairRecord:
+def play_pair(order: PairJob, on_progress: Progress) -> PairRecord:
     """Run an experiment in a worker process. `cluster.sim.workers.serve` passes the progress
-    callback by the name `tell`.
+    callback by the name `on_progress`.
     """
     try:
-        return play(order.name, order.seed, tell)
+        return play(order.name, order.seed, on_progress)
     except NotReachedError as error:
         raise WorkFailedError(str(error)) from error
 
@@ -47,7 +47,7 @@ class PairWorkers:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self._records: dict[str, PairRecord] = {}
-        self._running: set[WorkerProcess[PairOrder, PairRecord]] = set()
+        self._running: set[WorkerProcess[PairJob, PairRecord]] = set()
         self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
         self._preloaded: dict[str, PairRecord] = {}
 
@@ -74,11 +74,11 @@ class PairWorkers:
             self._records[name] = await self._run_in_worker(name, progress)
         return self._records[name]
 
-    def prefetch(self, names: list[str], at_once: int = 2) -> None:
+    def prefetch(self, names: list[str], concurrency: int = 2) -> None:
         """Start experiments in the background before cues request them. Their progress isn't
         reported.
         """
-        semaphore = asyncio.Semaphore(at_once)
+        semaphore = asyncio.Semaphore(concurrency)
 
         async def run_limited(name: str) -> PairRecord:
             async with semaphore:
@@ -89,12 +89,12 @@ class PairWorkers:
                 self._prefetch_tasks[name] = asyncio.create_task(run_limited(name))
 
     async def _run_in_worker(self, name: str, progress: Progress) -> PairRecord:
-        worker = WorkerProcess[PairOrder, PairRecord](
+        worker = WorkerProcess[PairJob, PairRecord](
             "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, seconds=WORK_S
         )
         self._running.add(worker)
         try:
-            return await worker.request_async(PairOrder(name, self.seed), progress)
+            return await worker.request_async(PairJob(name, self.seed), progress)
         except WorkFailedError as error:
             raise TalkBackendError(str(error)) from None
         except WorkerDiedError:

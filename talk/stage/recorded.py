@@ -24,7 +24,7 @@ from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
-from talk.deck.model import Act, Deck, Need
+from talk.deck.model import Act, ClusterSpec, Deck
 from talk.deck.vocabulary import BEAM
 from talk.rehearsal import KIND, LEFT, RENEWED, experiment_results_path, slide_names
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
@@ -62,12 +62,12 @@ class SlideVisit(Struct):
     name: str
     t: int
     seq: int
-    later: int = 0
+    offset_us: int = 0
     """Offset of the file's timestamps from the cluster's clock, in microseconds."""
     label: str = ""
     """The label of the recorded backend, such as "simulated, 3 nodes"."""
     acts: list[RecordedAct] = []
-    stretches: list[tuple[int, float]] = []
+    slowdowns: list[tuple[int, float]] = []
     """Changes of the machine's slowdown factor, as (time, factor)."""
     end_t: int = 0
     """Time at which the slide was left, or 0 if the recording ended first."""
@@ -85,26 +85,26 @@ class _MarkReader:
     def _current_visit(self) -> SlideVisit | None:
         return self.found[-1] if self.found and not self.found[-1].end_t else None
 
-    def read(self, note: RecordedMark) -> None:
-        if match := _CLUSTER.fullmatch(note.label):
+    def read(self, mark: RecordedMark) -> None:
+        if match := _CLUSTER.fullmatch(mark.label):
             self._offset_us, self._label = int(match[1]), match[2]
-        elif match := _SLIDE.fullmatch(note.label):
-            self._leave(note)
-            stretches = [(note.t, self._stretch)]
+        elif match := _SLIDE.fullmatch(mark.label):
+            self._leave(mark)
+            stretches = [(mark.t, self._stretch)]
             self.found.append(
-                SlideVisit(match[1], note.t, note.seq, self._offset_us, self._label, [], stretches)
+                SlideVisit(match[1], mark.t, mark.seq, self._offset_us, self._label, [], stretches)
             )
-        elif note.label == LEFT:
-            self._leave(note)
+        elif mark.label == LEFT:
+            self._leave(mark)
         else:
-            self._read_event(note)
+            self._read_event(mark)
 
-    def _leave(self, note: RecordedMark) -> None:
+    def _leave(self, mark: RecordedMark) -> None:
         if (visit := self._current_visit) is not None:
-            visit.end_t, visit.end_seq = note.t, note.seq
+            visit.end_t, visit.end_seq = mark.t, mark.seq
 
-    def _read_event(self, note: RecordedMark) -> None:
-        keyword, _, rest = note.label.partition(" ")
+    def _read_event(self, mark: RecordedMark) -> None:
+        keyword, _, rest = mark.label.partition(" ")
         visit = self._current_visit
         if keyword == "stretch":
             self._stretch = _parse_stretch(rest)
@@ -112,28 +112,28 @@ class _MarkReader:
             return
         match keyword:
             case "stretch":
-                visit.stretches.append((note.t, self._stretch))
+                visit.slowdowns.append((mark.t, self._stretch))
             case "act" if rest.startswith(f"{BEAM} "):
                 pass  # BEAM actions run again on the BEAM nodes during playback.
             case "act":
-                visit.acts.append(RecordedAct(rest, note.t, note.seq))
+                visit.acts.append(RecordedAct(rest, mark.t, mark.seq))
             case "did":
                 for recorded in visit.acts:
                     if recorded.label == rest and not recorded.done_t:
-                        recorded.done_t = note.t
+                        recorded.done_t = mark.t
                         return
             case _:
                 pass
 
 
-def read_visits(notes: Iterable[RecordedMark]) -> list[SlideVisit]:
+def read_visits(marks: Iterable[RecordedMark]) -> list[SlideVisit]:
     """Return the periods during which each slide was displayed in a recording, in order.
 
     The periods are derived from the recording's timeline marks. If the recording is truncated, the
     last period has no end time.
     """
     reader = _MarkReader()
-    for note in notes:
+    for note in marks:
         if note.kind == KIND:
             reader.read(note)
     return reader.found
@@ -154,7 +154,7 @@ PAIRS_BYTES_MAX: Final = 16 * 1_048_576
 
 
 class RecordedBackend:
-    """A talk backend that replays a recording. If `real` is set, playback follows wall-clock time.
+    """A talk backend that replays a recording. If `real_time` is set, playback follows wall-clock time.
     Otherwise, playback advances only when `pass_time` is called.
     """
 
@@ -166,13 +166,13 @@ class RecordedBackend:
         deck: Deck,
         records: dict[str, PairRecord],
         *,
-        real: bool = True,
+        real_time: bool = True,
         clock_ns: Callable[[], int] = monotonic_ns,
     ) -> None:
         self.recording = recording
         self._deck = deck
         self._records = records
-        self._real = real
+        self._real = real_time
         self._clock_ns = clock_ns
         self._last_ns = clock_ns()
         self._slide_names = slide_names(deck.slides)
@@ -187,7 +187,7 @@ class RecordedBackend:
         absent = frozenset(
             slide.number
             for slide, name in zip(deck.slides, self._slide_names, strict=True)
-            if not slide.still and name not in self._visits
+            if not slide.skipped and name not in self._visits
         )
         # Slides that a truncated recording lacks might have been lost, so a check must report them.
         self.missing = frozenset() if recording.cut_off else absent
@@ -199,14 +199,14 @@ class RecordedBackend:
         self._current_action: RecordedAct | None = None
         """The action that is being replayed."""
 
-    def _describe_gaps(self, records: dict[str, PairRecord], absent: int) -> str:
+    def _describe_gaps(self, records: dict[str, PairRecord], missing_slides: int) -> str:
         """Return a warning that lists the slides and experiments that are missing from the
         recording.
 
         Return an empty string if nothing is missing.
         """
         names = {claim.pair for slide in self._deck.slides for claim in slide.claims if claim.pair}
-        shown = sum(not slide.still for slide in self._deck.slides)
+        shown = sum(not slide.skipped for slide in self._deck.slides)
         problems: list[str] = []
         if self.recording.cut_off:
             being_written = self.recording.being_written
@@ -217,8 +217,8 @@ class RecordedBackend:
             )
         elif self.recording.trouble:
             problems.append(self.recording.trouble)
-        if absent:
-            problems.append(f"{absent} of the deck's {shown} slides are missing")
+        if missing_slides:
+            problems.append(f"{missing_slides} of the deck's {shown} slides are missing")
         if names - set(records):
             results_name = experiment_results_path(self.recording.path).name
             count = len(names - set(records))
@@ -241,11 +241,11 @@ class RecordedBackend:
 
     @property
     def now(self) -> int:
-        return self._t - self._visit.later
+        return self._t - self._visit.offset_us
 
     @property
     def stretch(self) -> float:
-        return next((s for t, s in reversed(self._visit.stretches) if t <= self._t), 1.0)
+        return next((s for t, s in reversed(self._visit.slowdowns) if t <= self._t), 1.0)
 
     # --- time ------------------------------------------------------------------------------------
 
@@ -273,8 +273,8 @@ class RecordedBackend:
         recorded = self._next_action()
         return recorded.label if recorded is not None else ""
 
-    def _play(self, us: int) -> None:
-        self._t = min(self._t + us, self._limit())
+    def _play(self, duration_us: int) -> None:
+        self._t = min(self._t + duration_us, self._limit())
 
     def _catch_up(self) -> None:
         """Advance playback by the wall-clock time since the last call."""
@@ -292,11 +292,11 @@ class RecordedBackend:
         self._position = position
         return facts
 
-    async def pass_time(self, us: int) -> None:
+    async def pass_time(self, duration_us: int) -> None:
         if self._real:
-            await asyncio.sleep(us / 1e6)
+            await asyncio.sleep(duration_us / 1e6)
         else:
-            self._play(us)
+            self._play(duration_us)
 
     # --- slides and actions ------------------------------------------------------------------------
 
@@ -316,7 +316,7 @@ class RecordedBackend:
 
     async def prepare(
         self,
-        need: Need,  # noqa: ARG002
+        spec: ClusterSpec,  # noqa: ARG002
         *,
         fresh: bool,  # noqa: ARG002
         progress: Progress,
@@ -383,7 +383,7 @@ class RecordedBackend:
         self.recording.close()
 
 
-def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBackend:
+def open_recording(path: Path, deck: Deck, *, real_time: bool = True) -> RecordedBackend:
     """Open a rehearsal's recording and its experiment results. Raise `TalkBackendError` on failure."""
     try:
         recording = Recording(path)
@@ -397,7 +397,10 @@ def open_recording(path: Path, deck: Deck, *, real: bool = True) -> RecordedBack
                 f"{path} is not a rehearsal recording, because it contains no slides; {REHEARSE_HINT}"
             )
         backend = RecordedBackend(
-            recording, deck, load_experiment_results(experiment_results_path(path)), real=real
+            recording,
+            deck,
+            load_experiment_results(experiment_results_path(path)),
+            real_time=real_time,
         )
         if not backend.slides:
             raise TalkBackendError(

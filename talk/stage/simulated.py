@@ -28,7 +28,7 @@ from cluster.sim.interactive import (
 )
 from cluster.sim.simulator import START
 from cluster.store.ring import build_layout
-from talk.deck.model import Act, Need
+from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
 from talk.stage.pair_worker import PairWorkers
@@ -55,9 +55,9 @@ class SimulatedBackend:
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
-    def __init__(self, seed: int, players: PairWorkers | None = None) -> None:
+    def __init__(self, seed: int, workers: PairWorkers | None = None) -> None:
         self.seed = seed
-        self.players = players or PairWorkers(seed)
+        self.players = workers or PairWorkers(seed)
         self._watched: AuditedWorld | None = None
         self._nodes = 0
         self._worlds = 0
@@ -87,7 +87,7 @@ class SimulatedBackend:
 
     async def prepare(
         self,
-        need: Need,
+        spec: ClusterSpec,
         *,
         fresh: bool,  # noqa: ARG002
         progress: Progress,
@@ -97,33 +97,33 @@ class SimulatedBackend:
         self._worlds += 1
         self._master = ""
         self._quizzes = {}
-        self._nodes = need.nodes
+        self._nodes = spec.nodes
         setup = Setup(
             seed=self.seed + self._worlds,
-            nodes=need.nodes,
-            rooms=need.rooms,
-            architecture=need.architecture,
-            answers_per_s=need.answers_per_s,
+            nodes=spec.nodes,
+            rooms=spec.rooms,
+            architecture=spec.architecture,
+            answers_per_s=spec.answers_per_s,
             profile=self.profile,
         )
         self._watched = watched = AuditedWorld(setup)
-        progress(f"{need.nodes} simulated nodes")
+        progress(f"{spec.nodes} simulated nodes")
         watched.world.run(START + WORKLOAD_START_US)
         description = "the nodes to agree"
         self._run_until(lambda: self._has_converged(watched), AGREES_WITHIN_US, description)
-        if need.rooms and need.architecture in ("masterless", "single"):
-            self.play(need.rooms * 50 * MS + 2 * SECOND)
+        if spec.rooms and spec.architecture in ("masterless", "single"):
+            self.play(spec.rooms * 50 * MS + 2 * SECOND)
         return True
 
     def beginning(self) -> ClusterView:
         return ClusterView()
 
-    def _has_converged(self, watched: WatchedWorld) -> bool:
-        nodes = [watched.world.host(name).node for name in watched.faults.expected]
-        if not watched.calm():
+    def _has_converged(self, world: WatchedWorld) -> bool:
+        nodes = [world.world.host(name).node for name in world.faults.expected]
+        if not world.calm():
             return False
-        config = watched.world.config
-        names = tuple(sorted(map(NodeId, watched.faults.expected)))
+        config = world.world.config
+        names = tuple(sorted(map(NodeId, world.faults.expected)))
         members = build_layout(config.architecture, config.ring, names).members
         views = {node.members.digest() for node in nodes if node is not None}
         return len(views) == 1 and all(
@@ -164,11 +164,11 @@ class SimulatedBackend:
             case verb:
                 raise TalkBackendError(f"a simulated cluster does not support {verb}")
 
-    def _resolve_node(self, watched: WatchedWorld, arg: str) -> str:
+    def _resolve_node(self, world: WatchedWorld, arg: str) -> str:
         if arg != MASTER:
             return arg
         if not self._master:
-            nodes = (watched.world.host(name).node for name in watched.faults.expected)
+            nodes = (world.world.host(name).node for name in world.faults.expected)
             rules = [(node.name, node.policy.rule()) for node in nodes if node is not None]
             leads = [(rule.term, name) for name, rule in rules if rule.leads]
             self._master = max(leads, default=(0, ""))[1]
@@ -176,70 +176,70 @@ class SimulatedBackend:
             raise TalkBackendError("no node is currently the master; specify a node, such as n1")
         return self._master
 
-    def _inject_fault(self, watched: WatchedWorld, verb: FaultOrder, subject: str) -> str:
+    def _inject_fault(self, world: WatchedWorld, verb: FaultOrder, subject: str) -> str:
         try:
-            return watched.act(ManualFault(verb, subject))
+            return world.act(ManualFault(verb, subject))
         except FaultRefusedError as error:
             raise TalkBackendError(str(error)) from None
 
-    def _put(self, watched: WatchedWorld, count: int) -> str:
-        players = watched.players
+    def _put(self, world: WatchedWorld, count: int) -> str:
+        players = world.players
 
         def finished_count() -> int:
             return players.acknowledged + players.maybe + players.failed
 
         before, acknowledged_before = finished_count(), players.acknowledged
         for index in range(count):
-            watched.world.after((index + 1) * PUT_EVERY_US, players.write)
+            world.world.after((index + 1) * PUT_EVERY_US, players.write)
         self._run_until(
             lambda: finished_count() >= before + count, PUTS_WITHIN_US, f"{count} writes to finish"
         )
         return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
 
-    def _fill_room(self, watched: WatchedWorld, room: str, keep: str) -> str:
+    def _fill_room(self, world: WatchedWorld, room: str, keep: str) -> str:
         if room in self._quizzes:
             raise TalkBackendError(f"{room} is already open; choose another room")
         answer_counts: list[int] = []
-        watched.players.quiz(room, KEEPS[keep], answer_counts.append)
+        world.players.quiz(room, KEEPS[keep], answer_counts.append)
         self._run_until(
             lambda: bool(answer_counts), PUTS_WITHIN_US, f"{room} to acknowledge its answers"
         )
         self._quizzes[room] = (KEEPS[keep], answer_counts[0])
-        self._count(watched, room)
+        self._count(world, room)
         return f"{room} has acknowledged {answer_counts[0]} answers (kept: {keep})"
 
-    def _count(self, watched: WatchedWorld, room: str) -> str:
+    def _count(self, world: WatchedWorld, room: str) -> str:
         if room not in self._quizzes:
             raise TalkBackendError(
                 f"cannot count the answers in {room}; open it first with `fill {room} heir`"
             )
-        before = watched.players.counts
-        watched.players.count(room, *self._quizzes[room])
+        before = world.players.counts
+        world.players.count(room, *self._quizzes[room])
         self._run_until(
-            lambda: watched.players.counts > before, PUTS_WITHIN_US, f"the count of {room}"
+            lambda: world.players.counts > before, PUTS_WITHIN_US, f"the count of {room}"
         )
         return f"counted the answers in {room}"
 
-    def _audit(self, watched: AuditedWorld) -> str:
-        with watched.auditing():
+    def _audit(self, world: AuditedWorld) -> str:
+        with world.auditing():
             description = "a stable cluster; end the faults before `audit`"
-            self._run_until(watched.calm, AUDIT_WITHIN_US, description)
-            audits = watched.players.audits
-            watched.players.audit()
+            self._run_until(world.calm, AUDIT_WITHIN_US, description)
+            audits = world.players.audits
+            world.players.audit()
             description = "the audit to finish"
-            self._run_until(lambda: watched.players.audits > audits, AUDIT_WITHIN_US, description)
+            self._run_until(lambda: world.players.audits > audits, AUDIT_WITHIN_US, description)
         self.play(SECOND // 2)  # Wait for the next workload report.
-        return f"read {watched.players.audited:,} acknowledged answers back"
+        return f"read {world.players.audited:,} acknowledged answers back"
 
-    async def pass_time(self, us: int) -> None:
-        self.play(us)
+    async def pass_time(self, duration_us: int) -> None:
+        self.play(duration_us)
 
-    def play(self, us: int) -> None:
+    def play(self, duration_us: int) -> None:
         if self._watched is None:
-            self._idle_us += us
+            self._idle_us += duration_us
             return
         world = self._watched.world
-        world.run(world.now + us)
+        world.run(world.now + duration_us)
 
     def _run_until(self, condition: Callable[[], bool], within_us: int, description: str) -> None:
         end = self.now + within_us
@@ -292,8 +292,10 @@ class PacedBackend:
         self._world.play(min(passed_us, CATCH_UP_MAX_US))
         return self._world.take()
 
-    async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:
-        is_new = await self._world.prepare(need, fresh=fresh, progress=progress, slide=slide)
+    async def prepare(
+        self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
+    ) -> bool:
+        is_new = await self._world.prepare(spec, fresh=fresh, progress=progress, slide=slide)
         self._last_ns = monotonic_ns()
         return is_new
 
@@ -305,8 +307,8 @@ class PacedBackend:
         self._last_ns = monotonic_ns()
         return result
 
-    async def pass_time(self, us: int) -> None:
-        await self._world.pass_time(us)
+    async def pass_time(self, duration_us: int) -> None:
+        await self._world.pass_time(duration_us)
 
     async def stop(self) -> None:
         await self._world.stop()

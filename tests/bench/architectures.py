@@ -20,10 +20,10 @@ from cluster.experiments.compare.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
     Expectation,
-    expectation_order,
+    expectation_job,
 )
 from cluster.experiments.compare.results import ArchitectureResult
-from cluster.experiments.compare.simulated import FUNCTION, ComparisonOrder
+from cluster.experiments.compare.simulated import FUNCTION, ComparisonJob
 from cluster.sim.workers import WorkerPool
 from tui.cli.commands.sim import jobs, seed_range
 
@@ -32,28 +32,28 @@ ENOUGH = 100
 
 
 def sweep(
-    bar: Expectation, seeds: list[int], pool: WorkerPool[ComparisonOrder, ArchitectureResult]
+    bar: Expectation, seeds: list[int], pool: WorkerPool[ComparisonJob, ArchitectureResult]
 ) -> bool:
     """Check one expectation, and return whether it is met."""
     began = time.monotonic()
     short: dict[int, list[str]] = {}
     lost = stale = unlike = done = 0
-    for played, row in pool.play([expectation_order(bar, seed) for seed in seeds]):
+    for played, row in pool.play([expectation_job(bar, seed) for seed in seeds]):
         done += 1
         lost += row.measures.lost_count
         stale += row.measures.stale_count
         unlike += row.single.answer == "no"
-        if lacks := bar.short(row):
+        if lacks := bar.shortfalls(row):
             short[played.seed] = lacks
             print(f"  seed {played.seed}: {'; '.join(lacks)}", flush=True)
         if sys.stderr.isatty():
             line = f"\r{bar.name}: {done} of {len(seeds)}, {len(short)} short"
             print(line, end="", file=sys.stderr, flush=True)
-    met = done - len(short) >= bar.least * done
+    met = done - len(short) >= bar.share_min * done
     took = time.monotonic() - began
     print(
         f"{'met' if met else 'MISSED'}  {bar.name}: {bar.text}: {done - len(short)} of {done} "
-        f"(at least {bar.least:.0%}); {lost:,} writes lost, {stale:,} stale reads, "
+        f"(at least {bar.share_min:.0%}); {lost:,} writes lost, {stale:,} stale reads, "
         f"{unlike} seeds no single register; {took:.1f} s",
         flush=True,
     )
@@ -75,7 +75,7 @@ def main() -> int:
     with WorkerPool(FUNCTION, ArchitectureResult, [{}] * args.jobs) as pool:
         for bar in (each for each in (*EXPECTATIONS, *KEPT_PROMISES) if each.name in args.bar):
             seeds = list(args.seeds)
-            if bar.least < 1 and not args.every:
+            if bar.share_min < 1 and not args.every:
                 seeds = seeds[:ENOUGH]
             fine &= sweep(bar, seeds, pool)
     return 0 if fine else 1

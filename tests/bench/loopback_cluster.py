@@ -29,7 +29,7 @@ from tests.bench.supervised_cluster import SupervisedCluster
 GOSSIP_PORT: Final = 17_000
 RELAY_PORT: Final = 18_000
 HTTP_PORT: Final = 19_000
-"""Ports of the first node. They are below the ephemeral range, so no dial takes the port of a killed node."""
+"""Ports of the first node. They are below the ephemeral range, so no outgoing connection takes the port of a killed node."""
 RESET_GAP_S: Final = 0.5
 """Mean time in seconds between two resets of established connections."""
 EARLY_RESET_SHARE: Final = 0.25
@@ -37,7 +37,7 @@ EARLY_RESET_SHARE: Final = 0.25
 EARLY_RESET_S: Final = 0.003
 """Maximum age in seconds of a connection that is reset early."""
 RECONCILE_S: Final = 0.2
-"""Seconds between two attempts to give the nodes the current partition."""
+"""Seconds between two attempts to apply the current network partition to the nodes."""
 
 
 class _Connection:
@@ -197,7 +197,9 @@ class LoopbackCluster(SupervisedCluster):
             minority, process = self._minority, self._running.get(name)
             if process is None or self._applied.get(name) == minority:
                 continue
-            self._applied.pop(name, None)  # Unknown until both requests have succeeded.
+            self._applied.pop(
+                name, None
+            )  # The node's partition is unknown until both requests have succeeded.
             others = [peer for peer in self.names if (peer in minority) != (name in minority)]
             with suppress(HttpApiError):
                 await client.fault("heal")

@@ -87,7 +87,7 @@ KEYS_PER_S: Final = 1.0
 TOLD_EVERY_S: Final = 60.0
 WHOLE_WITHIN_S: Final = 300.0
 SETTLED_WITHIN_S: Final = 300.0
-"""Both limits only end a run that hangs, so they allow for a busy machine."""
+"""Both timeouts only stop a run that hangs, so they are long enough for a busy machine."""
 READS: Final = 60
 """Maximum number of attempts to read a key that is still unavailable, at one attempt per second."""
 AT_ONCE: Final = 16

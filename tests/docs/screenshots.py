@@ -110,7 +110,7 @@ class Tutorial:
 def comparison() -> CompareState:
     """Return the Compare tab's state after one run of its default schedule."""
     schedule = CompareState().chosen
-    orders = (compare.ComparisonOrder(schedule, SEED, kind, 0) for kind in ARCHITECTURES)
+    orders = (compare.ComparisonJob(schedule, SEED, kind, 0) for kind in ARCHITECTURES)
     rows = [compare.play(order) for order in orders]
     return CompareState(found={schedule: compare.build_comparison(schedule, SEED, 0, rows)})
 

@@ -69,7 +69,7 @@ class Answer(Struct):
 
 
 class Client:
-    """One client, bound to one node; one operation at a time."""
+    """A client that sends one operation at a time to a single node."""
 
     def __init__(self, number: int, node: str, process: int) -> None:
         self.name = f"c{number}"

@@ -10,7 +10,7 @@ from tests.maelstrom.checkers import Verdict
 
 
 def history(*rows: tuple[Any, ...]) -> list[JepsenOp]:
-    """Rows of process, kind, f, value, ms[, final]."""
+    """Build a history from rows of (process, kind, function, value, time in ms[, final])."""
     return [
         JepsenOp(i, row[0], row[1], row[2], row[3], row[4] * 1_000, final=len(row) > 5)
         for i, row in enumerate(rows)

@@ -16,7 +16,7 @@ from cluster.config import SECOND, ArchitectureName
 from cluster.experiments.compare.real import RealComparison
 from cluster.experiments.compare.results import ArchitectureResult, result_violations
 from cluster.experiments.compare.schedules import plan
-from cluster.experiments.compare.simulated import ComparisonOrder
+from cluster.experiments.compare.simulated import ComparisonJob
 from cluster.lab.lab_facts import LabError
 from cluster.sim.faults import Episode
 from tests.runtime.failures import raises_kind
@@ -27,7 +27,7 @@ ROOT = Path(__file__).parents[2]
 SHORT_US = 14 * SECOND
 
 
-async def row(order: ComparisonOrder) -> ArchitectureResult:
+async def row(order: ComparisonJob) -> ArchitectureResult:
     heard: list[int] = []
     found = await RealComparison(order).play(heard.append)
     print(f"seed {order.seed}: {found.verdict}")
@@ -36,7 +36,7 @@ async def row(order: ComparisonOrder) -> ArchitectureResult:
 
 
 async def test_killing_the_single_master_causes_a_total_outage() -> None:
-    found = await row(ComparisonOrder("kill-master", 1, "single", SHORT_US))
+    found = await row(ComparisonJob("kill-master", 1, "single", SHORT_US))
     assert found.during.ok == 0
     assert found.during.tried > 40
     assert {each.node for each in found.asked if each.tried} == {"n2", "n3", "n4", "n5"}
@@ -47,7 +47,7 @@ async def test_killing_the_single_master_causes_a_total_outage() -> None:
 
 
 async def test_partition_gives_failover_two_masters_and_loses_writes() -> None:
-    found = await row(ComparisonOrder("split-2-3", 1, "failover"))
+    found = await row(ComparisonJob("split-2-3", 1, "failover"))
     assert found.measures.lost_count > 0
     assert found.measures.dual_master_us > SECOND
     assert sum(each.count for each in found.discards) > 0
@@ -57,7 +57,7 @@ async def test_partition_gives_failover_two_masters_and_loses_writes() -> None:
 async def test_partition_loses_no_writes_and_blocks_the_minority_only_under_majority(
     architecture: ArchitectureName,
 ) -> None:
-    found = await row(ComparisonOrder("split-2-3", 1, architecture))
+    found = await row(ComparisonJob("split-2-3", 1, architecture))
     assert result_violations(found) == []
     mute = [each.node for each in found.asked if not each.ok]
     assert len(mute) == (2 if architecture == "majority" else 0)
@@ -67,7 +67,7 @@ async def test_plan_with_an_unknown_node_is_rejected() -> None:
     planned = plan("kill-one", 1, SHORT_US)
     bad = replace(planned, episodes=(Episode(1, "kill", 0, SECOND, "n9"),))
     with raises_kind(LabError, "unknown-node", "n9"):
-        await RealComparison(ComparisonOrder("kill-one", 1, "single", SHORT_US), bad).play(
+        await RealComparison(ComparisonJob("kill-one", 1, "single", SHORT_US), bad).play(
             lambda _seconds: None
         )
 

@@ -18,13 +18,13 @@ ADDED_MAX = 10
 async def test_every_claim_holds_in_the_bundled_recording() -> None:
     deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, pairs=frozenset(PAIRS))
     assert deck.fallback == "road.rec"
-    recorded = open_recording(SLIDES / deck.fallback, deck, real=False)
+    recorded = open_recording(SLIDES / deck.fallback, deck, real_time=False)
     assert len(recorded.missing) <= ADDED_MAX, "rerecord: talk --check --real --rehearse FILE"
     report = await check(deck, recorded, lambda _slide: None)
     broken = [judgement.text for judgement in report.claims if judgement.state != "held"]
     assert not broken, "rerecord: talk --check --real --rehearse FILE.rec"
     assert len(report.claims) > 140
-    assert not [slide.slide.number for slide in report.slides if slide.stuck]
+    assert not [slide.slide.number for slide in report.slides if slide.blocked_on]
 
 
 def test_bundled_recording_is_compact() -> None:

@@ -35,9 +35,9 @@ def slide(report: DeckReport, number: int) -> SlideReport:
 
 
 def test_deck_with_true_claims_passes_the_check(good: DeckReport) -> None:
-    assert good.code == 0, failure_lines(good, "again")
+    assert good.exit_status == 0, failure_lines(good, "again")
     assert [each.slide.number for each in good.slides] == [1, 2, 3, 4]
-    assert [len(each.judgements) for each in good.slides] == [0, 3, 1, 0]
+    assert [len(each.results) for each in good.slides] == [0, 3, 1, 0]
     assert all(run.state == "done" for each in good.slides for run in each.runs)
     assert failure_lines(good, "again") == []
     assert [judgement.state for judgement in good.claims] == ["held"] * 4
@@ -127,10 +127,10 @@ def test_claimed_pairs_are_listed_before_they_run() -> None:
 
 
 def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
-    assert bad.code == 1
+    assert bad.exit_status == 1
     first, second = bad.slides
-    assert [j.state for j in first.judgements] == ["broken", "unknown", "broken"]
-    assert second.broken == ()
+    assert [j.state for j in first.results] == ["broken", "unknown", "broken"]
+    assert second.failed_claims == ()
 
 
 @pytest.mark.wording

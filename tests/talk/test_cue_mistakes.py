@@ -36,5 +36,5 @@ def test_upper_case_keyword_gets_a_suggestion() -> None:
 
 async def test_rejected_step_is_reported_as_failed_instead_of_late() -> None:
     report = await check(deck_with("kill n2\nkill n2"), SimulatedBackend(1), lambda _slide: None)
-    assert report.code == 2
+    assert report.exit_status == 2
     assert summary_line(report).endswith("simulated nodes; 1 of 1 cues failed")

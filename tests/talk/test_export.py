@@ -35,7 +35,7 @@ def checked_deck() -> tuple[DeckReport, tuple[Shot, ...]]:
 @pytest.fixture(name="html", scope="module")
 def _html() -> str:
     report, shots = checked_deck()
-    return page(report, shots, seed=1, notes=True)
+    return page(report, shots, seed=1, with_notes=True)
 
 
 def test_svg_text_keeps_its_cell_positions() -> None:
@@ -57,7 +57,9 @@ def test_export_has_every_slide_and_every_measured_claim(html: str) -> None:
     report, shots = checked_deck()
     assert re.findall(r'<section id="slide-(\d)"', html) == ["2", "3", "4"]
     assert re.findall(r'<li value="\d"><a href="#slide-(\d)"', html) == ["2", "3", "4"]
-    assert {shot.place for shot in shots} == {1, 2}, "only slides with a diagram have a figure"
+    assert {shot.slide_index for shot in shots} == {1, 2}, (
+        "only slides with a diagram have a figure"
+    )
     assert html.count("<figure") == len(shots)
     for judgement in report.claims:
         assert judgement.text in html

@@ -12,7 +12,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.membership.members import NodeId
 from talk.check import DeckReport, check
-from talk.deck.model import Act, Deck, Need
+from talk.deck.model import Act, ClusterSpec, Deck
 from talk.rehearsal import KIND, Rehearsal, experiment_results_path, slide_names
 from talk.report import failure_lines
 from talk.stage.backend import TalkBackendError
@@ -79,15 +79,15 @@ async def test_replay_holds_the_same_claims(
     made: tuple[Path, DeckReport],
 ) -> None:
     path, told = made
-    assert told.code == 0, failure_lines(told, "again")
+    assert told.exit_status == 0, failure_lines(told, "again")
     deck = read(TWO)
-    replayed = await checked(deck, open_recording(path, deck, real=False))
-    assert replayed.code == 0, failure_lines(replayed, "again")
+    replayed = await checked(deck, open_recording(path, deck, real_time=False))
+    assert replayed.exit_status == 0, failure_lines(replayed, "again")
     assert replayed.backend != told.backend
     assert [s.slide.number for s in replayed.slides] == [s.slide.number for s in told.slides]
     for before, after in zip(told.slides, replayed.slides, strict=True):
-        assert [(j.text, j.state) for j in after.judgements] == [
-            (j.text, j.state) for j in before.judgements
+        assert [(j.text, j.state) for j in after.results] == [
+            (j.text, j.state) for j in before.results
         ]
         assert [run.state for run in after.runs] == [run.state for run in before.runs]
     measured = {j.text: j.measured for j in told.claims}
@@ -95,7 +95,7 @@ async def test_replay_holds_the_same_claims(
         first = measured[judgement.text]
         assert first is not None
         assert judgement.measured is not None
-        assert judgement.measured.of_what == first.of_what
+        assert judgement.measured.total_unit == first.total_unit
         if judgement.claim.pair or judgement.claim.when == "at":
             assert judgement.measured.value == first.value, judgement.text
 
@@ -120,15 +120,15 @@ def test_rehearsal_records_the_time_and_actions_of_each_slide(
         assert abs(visit.end_t - visit.t - took[visit.name]) <= SECOND // 10
     assert sorted(views[1].nodes) == ["n1", "n2", "n3"]
     assert sorted(views[4].nodes) == ["n1", "n2"], "another cluster begins with nothing"
-    assert found[4].later > 0, "both simulations started at the same time"
+    assert found[4].offset_us > 0, "both simulations started at the same time"
 
 
 async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
     made: tuple[Path, DeckReport],
 ) -> None:
     deck = read(TWO)
-    backend = open_recording(made[0], deck, real=False)
-    await backend.prepare(Need(), fresh=False, progress=print, slide=2)
+    backend = open_recording(made[0], deck, real_time=False)
+    await backend.prepare(ClusterSpec(), fresh=False, progress=print, slide=2)
     await backend.pass_time(60 * SECOND)
     brink = backend.now
     before = len(backend.take())
@@ -136,13 +136,13 @@ async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
     assert (backend.now, backend.take()) == (brink, [])
     assert backend.beginning().nodes[NodeId("n3")].process == "running"
     done = await backend.perform(Act("kill", ("n3",)), print)
-    assert done.said.startswith("kill n3")
+    assert done.message.startswith("kill n3")
     await backend.pass_time(SECOND)
     facts = backend.take()
     assert len(facts) > before
     assert all(fact.at <= backend.now for fact in facts)
     asked = await backend.perform(Act("audit"), print)
-    assert asked.said, "an unrecorded audit is not an error"
+    assert asked.message, "an unrecorded audit is not an error"
     backend.skip(Act("audit"))
     with pytest.raises(TalkBackendError, match="“kill n1”"):
         await backend.perform(Act("kill", ("n1",)), print)
@@ -195,7 +195,7 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
     tmp_path: Path,
 ) -> None:
     deck, path = read(ASLEEP), tmp_path / "asleep.rec"
-    assert (await rehearse(deck, path)).code == 0
+    assert (await rehearse(deck, path)).exit_status == 0
     clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     backend = RecordedBackend(Recording(path), deck, {}, clock_ns=lambda: next(clock))
     told = Performance(deck, backend)
@@ -216,13 +216,13 @@ async def test_edited_deck_matches_slides_by_title(
 ) -> None:
     swapped = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
     said: dict[str, str] = {}
-    backend = open_recording(made[0], swapped, real=False)
-    report = await check(swapped, backend, lambda s: said.update({s.slide.title: s.stuck}))
+    backend = open_recording(made[0], swapped, real_time=False)
+    report = await check(swapped, backend, lambda s: said.update({s.slide.title: s.blocked_on}))
     assert "Other words" not in said, "the renamed slide was not rehearsed"
     assert len(backend.missing) == 1
     assert backend.warning
     assert said["It comes back"] == ""
-    assert report.code == 0
+    assert report.exit_status == 0
     assert all(j.state == "held" for j in report.claims)
 
 
@@ -244,10 +244,10 @@ somebody notices: suspicions >= 1 within 5s of die
 ```
 """
     deck = read(TWO + added)
-    recorded = open_recording(made[0], deck, real=False)
+    recorded = open_recording(made[0], deck, real_time=False)
     assert recorded.missing == {7}
     report = await checked(deck, recorded)
-    assert report.code == 0, failure_lines(report, "again")
+    assert report.exit_status == 0, failure_lines(report, "again")
     assert [slide.slide.number for slide in report.slides] == [1, 2, 3, 4, 5, 6]
 
 
@@ -258,7 +258,7 @@ async def test_visit_with_the_most_actions_is_replayed(tmp_path: Path) -> None:
         await check(deck, backend, lambda _slide: None, listeners=[rehearsal])
         rehearsal.marked("slide 2", backend.now)
         rehearsal.marked("slide 3", backend.now)
-    recorded = open_recording(path, deck, real=False)
+    recorded = open_recording(path, deck, real_time=False)
     recorded.seek(2)
     recorded.skip(Act("kill", ("n3",)))
     await recorded.stop()
@@ -271,10 +271,10 @@ async def test_truncated_rehearsal_is_replayed_up_to_its_end(
     data = made[0].read_bytes()
     path.write_bytes(data[: len(data) // 3])
     deck = read(TWO)
-    backend = open_recording(path, deck, real=False)
+    backend = open_recording(path, deck, real_time=False)
     report = await checked(deck, backend)
-    assert report.slides[1].judgements, "its beginning is there"
-    assert report.code > 0
+    assert report.slides[1].results, "its beginning is there"
+    assert report.exit_status > 0
     said = "\n".join(failure_lines(report, "again"))
     assert "“A pair”" in said
 
@@ -338,7 +338,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
 
         monkeypatch.setattr(Writer, "_write", refuse)
         report = await checked(deck, backend, rehearsal)
-    assert report.code == 0, "every claim was still checked"
+    assert report.exit_status == 0, "every claim was still checked"
     assert [notice.endswith(": No space left on device") for notice in said] == [True]
     assert not experiment_results_path(rehearsal.path).exists()
 
@@ -372,13 +372,13 @@ async def test_messages_about_a_rehearsal_have_this_wording(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
     deck = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
-    backend = open_recording(made[0], deck, real=False)
+    backend = open_recording(made[0], deck, real_time=False)
     assert "1 of the deck's 6 slides are missing" in backend.warning
     backend.seek(2)
-    assert (await backend.perform(Act("kill", ("n3",)), print)).said == "kill n3, as recorded"
+    assert (await backend.perform(Act("kill", ("n3",)), print)).message == "kill n3, as recorded"
     assert (
         await backend.perform(Act("audit"), print)
-    ).said == "skipped an audit that is not in the recording"
+    ).message == "skipped an audit that is not in the recording"
     with pytest.raises(TalkBackendError, match="this slide does not include the step “kill n1”"):
         await backend.perform(Act("kill", ("n1",)), print)
     await backend.stop()

@@ -15,7 +15,7 @@ from talk.check import DeckReport, check, claimed_experiments
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
-from talk.deck.model import Deck, Hold, Slide, is_in_main_sequence, pictures_of
+from talk.deck.model import Deck, Hold, Slide, diagrams_of, is_in_main_sequence
 from talk.deck.parser import open_deck
 from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
@@ -66,7 +66,7 @@ def test_each_question_has_a_table_or_a_demonstration_on_a_fresh_cluster() -> No
     assert sorted(asked) == list(range(1, 13))
     demos = [slide for slide in asked.values() if not any(block.rows for block in slide.blocks)]
     assert all(slide.need is not None and slide.need.fresh for slide in demos)
-    assert all(slide.claims and pictures_of(slide) for slide in demos)
+    assert all(slide.claims and diagrams_of(slide) for slide in demos)
 
 
 def test_every_distributed_systems_experiment_is_shown() -> None:
@@ -97,7 +97,7 @@ def test_notes_mark_every_key_press() -> None:
 
 
 def test_closing_audit_reads_the_cluster_in_which_every_node_was_killed() -> None:
-    """A `start` line after the kills would reset the cluster, and make the closing line false."""
+    """A `start` line after the kills would reset the cluster, and invalidate the final audit."""
     titles = [slide.title for slide in road().slides]
     kills = titles.index("Go on, kill them all")
     audit = titles.index("Do we still have your answer?")
@@ -124,14 +124,14 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
         f"{slide.slide.number} {slide.slide.title}: {text}"
         for slide in report.slides
         for text in (
-            *(format_claim(judgement) for judgement in slide.broken),
-            *(f"{run.state} {run.warnings} (line {run.cue.line})" for run in slide.late),
-            *filter(None, [slide.stuck]),
+            *(format_claim(judgement) for judgement in slide.failed_claims),
+            *(f"{run.state} {run.warnings} (line {run.cue.line})" for run in slide.late_cues),
+            *filter(None, [slide.blocked_on]),
         )
     ]
     assert wrong == []
     assert len(report.claims) >= CLAIMS_MIN
-    assert report.code == 0
+    assert report.exit_status == 0
 
 
 async def check_on_simulated_nodes(seed: int) -> DeckReport:

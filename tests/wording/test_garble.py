@@ -1,4 +1,4 @@
-"""The garbling check changes messages, and leaves alone what programs read."""
+"""Tests that garbling changes messages, but not the strings that programs parse."""
 
 from tests.wording.garble import garble_source
 

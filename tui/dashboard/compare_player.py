@@ -124,9 +124,9 @@ async def run_comparison(
 
 
 def _import_comparison():
-    from cluster.experiments.compare.simulated import ComparisonOrder, build_comparison
+    from cluster.experiments.compare.simulated import ComparisonJob, build_comparison
 
-    return ComparisonOrder, build_comparison
+    return ComparisonJob, build_comparison
 
 
 # --- State transitions ----------------------------------------------------------------------------

@@ -20,7 +20,7 @@ from cluster.experiments.overlay.world import OverlayWorld
 from cluster.experiments.pairs import harness as pair_cluster
 from cluster.experiments.pairs import model as pair_record
 from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizRooms
-from cluster.experiments.pairs.model import Pair, PairClaim, PairRecord, PairRun, Progress, Way
+from cluster.experiments.pairs.model import Pair, PairClaim, PairRecord, PairRun, Progress, Variant
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.membership.members import MemberState, NodeId
 from cluster.sim.cluster import SimulatedCluster, TimedAnswer
@@ -104,7 +104,7 @@ class Stage(PairCluster):
 
     def __init__(
         self,
-        way: Way,
+        way: Variant,
         seed: int,
         size: int,
         config: Config = QUIET,

@@ -115,7 +115,7 @@ def serve_trials() -> int:
 
 
 def serve_comparisons() -> int:
-    return serve_lines(compare.ComparisonOrder, compare.play)
+    return serve_lines(compare.ComparisonJob, compare.play)
 
 
 def serve_frames(source: BinaryIO, sink: BinaryIO) -> int:

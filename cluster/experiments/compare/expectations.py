@@ -20,7 +20,7 @@ from cluster.experiments.compare.schedules import (
     LASTING_LEAST_US,
     Load,
 )
-from cluster.experiments.compare.simulated import ComparisonOrder
+from cluster.experiments.compare.simulated import ComparisonJob
 from cluster.sim.simulator import RandomStreams
 
 
@@ -36,9 +36,9 @@ class Expectation(Struct, frozen=True):
     schedule: ScheduleName
     architecture: ArchitectureName
     text: str
-    least: float
+    share_min: float
     """Minimum fraction of seeds that must show the result."""
-    short: Callable[[ArchitectureResult], list[str]]
+    shortfalls: Callable[[ArchitectureResult], list[str]]
     """Function that lists the ways in which a result misses the expectation. An empty list means
     success.
     """
@@ -48,7 +48,7 @@ class Expectation(Struct, frozen=True):
         return f"{self.architecture}/{self.schedule}"
 
 
-def expectation_order(bar: Expectation, seed: int) -> ComparisonOrder:
+def expectation_job(expectation: Expectation, seed: int) -> ComparisonJob:
     """Return the simulation parameters for checking an expectation with one seed.
 
     The workload is small, so that a thousand seeds can be run.
@@ -60,46 +60,46 @@ def expectation_order(bar: Expectation, seed: int) -> ComparisonOrder:
         hot_keys=rng.randint(2, 4),
         # With last-write-wins, writers of a key needn't take turns. Concurrent writes are a harder
         # test of linearizability.
-        turns=bar.architecture != "majority",
+        turns=expectation.architecture != "majority",
     )
-    base_us = CHURN_LASTING_US if bar.schedule == "churn" else LASTING_LEAST_US
+    base_us = CHURN_LASTING_US if expectation.schedule == "churn" else LASTING_LEAST_US
     lasting_us = base_us + rng.randrange(3 * SECOND)
-    return ComparisonOrder(bar.schedule, seed, bar.architecture, lasting_us, load)
+    return ComparisonJob(expectation.schedule, seed, expectation.architecture, lasting_us, load)
 
 
-def _check_loses_writes(row: ArchitectureResult) -> list[str]:
+def _check_loses_writes(result: ArchitectureResult) -> list[str]:
     problems: list[str] = []
-    if not row.measures.lost_count:
+    if not result.measures.lost_count:
         problems.append("lost no acknowledged write")
-    if not row.measures.dual_master_us:
+    if not result.measures.dual_master_us:
         problems.append("never had two masters")
     return problems
 
 
-def _check_one_master_per_term(row: ArchitectureResult) -> list[str]:
-    problems = result_violations(row)
-    if row.commit_terms < 2:
+def _check_one_master_per_term(result: ArchitectureResult) -> list[str]:
+    problems = result_violations(result)
+    if result.commit_terms < 2:
         problems.append(
-            f"acknowledged writes in {row.commit_terms} terms: the master never changed"
+            f"acknowledged writes in {result.commit_terms} terms: the master never changed"
         )
     return problems
 
 
-def _check_writes_on_all_nodes(row: ArchitectureResult) -> list[str]:
-    nodes_without_writes = [counts.node for counts in row.asked if not counts.written]
-    problems = result_violations(row)
-    if len(row.asked) < 5 or nodes_without_writes:
+def _check_writes_on_all_nodes(result: ArchitectureResult) -> list[str]:
+    nodes_without_writes = [counts.node for counts in result.asked if not counts.written]
+    problems = result_violations(result)
+    if len(result.asked) < 5 or nodes_without_writes:
         problems.append(
             f"acknowledged no write during the partition on {' '.join(nodes_without_writes) or 'some nodes'}"
         )
     return problems
 
 
-def _check_unavailable_without_master(row: ArchitectureResult) -> list[str]:
+def _check_unavailable_without_master(result: ArchitectureResult) -> list[str]:
     problems: list[str] = []
-    if row.during.ok:
-        problems.append(f"served {row.during.ok} requests after its master was killed")
-    alive = {counts.node for counts in row.asked if counts.tried}
+    if result.during.ok:
+        problems.append(f"served {result.during.ok} requests after its master was killed")
+    alive = {counts.node for counts in result.asked if counts.tried}
     if alive != {"n2", "n3", "n4", "n5"}:
         problems.append(
             f"received requests on {' '.join(sorted(alive))} instead of on the four surviving nodes"

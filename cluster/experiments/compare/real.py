@@ -36,7 +36,7 @@ from cluster.experiments.compare.schedules import (
 )
 from cluster.experiments.compare.simulated import (
     ComparedRun,
-    ComparisonOrder,
+    ComparisonJob,
     OwnerMoves,
     build_comparison,
     discards_since,
@@ -232,9 +232,9 @@ class RealComparison:
     this machine.
     """
 
-    def __init__(self, order: ComparisonOrder, what: SchedulePlan | None = None) -> None:
+    def __init__(self, order: ComparisonJob, schedule_plan: SchedulePlan | None = None) -> None:
         self._order = order
-        self._plan = what or plan(order.schedule, order.seed, order.lasting_us)
+        self._plan = schedule_plan or plan(order.schedule, order.seed, order.lasting_us)
         self._subscriptions = FactSubscriptions()
         self._lab_facts = LabFacts(self._subscriptions.apply_fact)
         options = LabOptions(nodes=len(FOUNDERS), seed=order.seed, architecture=order.architecture)
@@ -245,12 +245,12 @@ class RealComparison:
         """Measured start and end of each fault episode, in microseconds since the clients started.
         """
 
-    async def play(self, tell: ElapsedCallback) -> ArchitectureResult:
+    async def play(self, on_progress: ElapsedCallback) -> ArchitectureResult:
         """Start the cluster, run the schedule and return the evaluated result. Raises LabError on
         failure.
         """
         try:
-            return evaluate_run(self._order.architecture, await self._run(tell))
+            return evaluate_run(self._order.architecture, await self._run(on_progress))
         finally:
             await self._nodes.close()
             await self._subscriptions.close()
@@ -302,7 +302,8 @@ class RealComparison:
         )
         return ComparedRun(
             plan=replace(
-                schedule_plan, hurt_us=(fault_span[0], min(fault_span[1], schedule_plan.lasting_us))
+                schedule_plan,
+                fault_period_us=(fault_span[0], min(fault_span[1], schedule_plan.lasting_us)),
             ),
             master=master,
             evidence=run_history(order, schedule_plan, clients, spans, moves, final),
@@ -318,28 +319,28 @@ class RealComparison:
 
     # --- faults --------------------------------------------------------------------------------
 
-    async def _run_episodes(self, began: int) -> None:
+    async def _run_episodes(self, start_us: int) -> None:
         """Run each fault episode at its scheduled time. The episodes of a schedule don't overlap."""
         try:
             async with asyncio.TaskGroup() as episodes:
                 for episode in self._plan.episodes:
-                    episodes.create_task(self._run_episode(began, episode))
+                    episodes.create_task(self._run_episode(start_us, episode))
         except ExceptionGroup as group:
             raise group.exceptions[0] from None
 
-    async def _run_episode(self, began: int, episode: Episode) -> None:
-        await self._sleep_until(began + episode.at)
+    async def _run_episode(self, start_us: int, episode: Episode) -> None:
+        await self._sleep_until(start_us + episode.at)
         await self._inject_fault(episode)
-        since = self._nodes.now - began
+        since = self._nodes.now - start_us
         if episode.ends >= self._plan.lasting_us:
             self._episode_spans.append((since, self._plan.lasting_us))
             return
-        await self._sleep_until(began + episode.ends)
-        self._episode_spans.append((since, self._nodes.now - began))
+        await self._sleep_until(start_us + episode.ends)
+        self._episode_spans.append((since, self._nodes.now - start_us))
         await self._undo_fault(episode)
 
-    async def _sleep_until(self, moment: int) -> None:
-        await asyncio.sleep(max(0, moment - self._nodes.now) / SECOND)
+    async def _sleep_until(self, due_us: int) -> None:
+        await asyncio.sleep(max(0, due_us - self._nodes.now) / SECOND)
 
     async def _inject_fault(self, episode: Episode) -> None:
         name, lab = NodeId(episode.subject), self._lab
@@ -424,7 +425,7 @@ async def compare_real(
     seed: int,
     architectures: Sequence[ArchitectureName],
     on_progress: Progress,
-    lasting_us: int = 0,
+    duration_us: int = 0,
 ) -> AsyncGenerator[Comparison]:
     """Run schedules on real processes, one cluster at a time, and yield a comparison for each
     schedule.
@@ -432,7 +433,7 @@ async def compare_real(
     Progress is reported in seconds. Raises LabError if a process cannot be started or a fault
     cannot be injected.
     """
-    plans = [plan(schedule, seed, lasting_us) for schedule in schedules]
+    plans = [plan(schedule, seed, duration_us) for schedule in schedules]
     total = sum(schedule_plan.lasting_us for schedule_plan in plans) * len(architectures) // SECOND
     completed_s = 0
     for schedule_plan in plans:
@@ -448,7 +449,7 @@ async def compare_real(
                 on_progress(before + passed_s, total, f"{schedule_plan.name}: {name}")
 
             on_elapsed(0)
-            order = ComparisonOrder(schedule_plan.name, seed, name, lasting_us)
+            order = ComparisonJob(schedule_plan.name, seed, name, duration_us)
             rows.append(await RealComparison(order).play(on_elapsed))
             completed_s += schedule_plan.lasting_us // SECOND
-        yield replace(build_comparison(schedule_plan.name, seed, lasting_us, rows), real=True)
+        yield replace(build_comparison(schedule_plan.name, seed, duration_us, rows), real=True)

@@ -170,9 +170,9 @@ def comparison_violations(comparison: Comparison) -> list[str]:
     ]
 
 
-def result_violations(row: ArchitectureResult) -> list[str]:
+def result_violations(result: ArchitectureResult) -> list[str]:
     """Return one message for each safety guarantee that a single architecture's result violates."""
-    measures = row.measures
+    measures = result.measures
     violations: list[str] = []
     if measures.lost_count:
         first = measures.lost[0].write
@@ -185,13 +185,15 @@ def result_violations(row: ArchitectureResult) -> list[str]:
         )
     if measures.nowhere_count:
         violations.append(f"returned {measures.nowhere_count} values that no client had written")
-    if row.split_terms:
-        terms = ", ".join(map(str, row.split_terms))
+    if result.split_terms:
+        terms = ", ".join(map(str, result.split_terms))
         violations.append(f"had writes acknowledged by two masters in term {terms}")
-    if row.settled_us is None:
+    if result.settled_us is None:
         violations.append("did not converge after all faults were healed")
-    if row.architecture == "majority" and row.single.answer == "no":
-        violations.append(f"was not linearizable: {row.single.anomaly}, {row.single.sentence}")
+    if result.architecture == "majority" and result.single.answer == "no":
+        violations.append(
+            f"was not linearizable: {result.single.anomaly}, {result.single.sentence}"
+        )
     return violations
 
 

@@ -68,36 +68,36 @@ class SchedulePlan(Struct, frozen=True):
     seed: int
     lasting_us: int
     episodes: tuple[Episode, ...]
-    hurt_us: tuple[int, int]
+    fault_period_us: tuple[int, int]
     """Start of the first fault episode and end of the last one."""
     marks: tuple[ScheduleMark, ...]
     witness: str
     """A node that has no faults and is on the majority side of any network partition."""
 
 
-def plan(name: ScheduleName, seed: int, lasting_us: int = 0) -> SchedulePlan:
-    """Generate the faults for the named schedule and the random seed. If `lasting_us` is 0, the run
+def plan(name: ScheduleName, seed: int, duration_us: int = 0) -> SchedulePlan:
+    """Generate the faults for the named schedule and the random seed. If `duration_us` is 0, the run
     has the default duration.
 
     Raises ValueError if the run is too short to have a fault-free period at its start and its end.
     """
     default_us = CHURN_LASTING_US if name == "churn" else LASTING_US
-    lasting_us = lasting_us or default_us
-    if lasting_us < LASTING_LEAST_US:
+    duration_us = duration_us or default_us
+    if duration_us < LASTING_LEAST_US:
         minimum_s = LASTING_LEAST_US // SECOND
         raise ValueError(f"the duration is too short: a schedule needs at least {minimum_s} s")
     rng = RandomStreams(seed).stream(f"schedule/{name}")
     begins = BEFORE_US + rng.randrange(500 * MS)
-    ends = lasting_us - AFTER_US
+    ends = duration_us - AFTER_US
     episodes = _episodes(name, rng, begins, ends)
-    last = max(min(e.ends, lasting_us) for e in episodes)
+    last = max(min(e.ends, duration_us) for e in episodes)
     return SchedulePlan(
         name=name,
         seed=seed,
-        lasting_us=lasting_us,
+        lasting_us=duration_us,
         episodes=episodes,
-        hurt_us=(begins, last),
-        marks=_marks(episodes, lasting_us),
+        fault_period_us=(begins, last),
+        marks=_marks(episodes, duration_us),
         witness=_choose_witness(episodes),
     )
 
@@ -122,28 +122,28 @@ def with_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
     return replace(plan, episodes=episodes, marks=marks, witness=swap(plan.witness))
 
 
-def _episodes(name: ScheduleName, rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
+def _episodes(name: ScheduleName, rng: Random, start_us: int, end_us: int) -> tuple[Episode, ...]:
     def single_episode(
         kind: LastingFault, subject: str, duration_us: int, *peers: str
     ) -> tuple[Episode, ...]:
-        return (Episode(1, kind, begins, duration_us, subject, peers),)
+        return (Episode(1, kind, start_us, duration_us, subject, peers),)
 
     match name:
         case "kill-one":  # The node usually restarts before it is removed from the ring.
-            return single_episode("kill", rng.choice(FOUNDERS[1:]), ends - begins - SECOND)
+            return single_episode("kill", rng.choice(FOUNDERS[1:]), end_us - start_us - SECOND)
         case "kill-master":
-            return single_episode("kill", MASTER, ends - begins)
+            return single_episode("kill", MASTER, end_us - start_us)
         case "pause-master":
             return single_episode("pause", MASTER, rng.randint(3 * SECOND, 5 * SECOND))
         case "split-2-3":
-            return single_episode("partition", MASTER, ends - begins, "n2")
+            return single_episode("partition", MASTER, end_us - start_us, "n2")
         case "grow-5-to-6":
             return single_episode("join", NEWCOMER, PERMANENT_US)
         case "churn":
-            return _churn_episodes(rng, begins, ends)
+            return _churn_episodes(rng, start_us, end_us)
 
 
-def _churn_episodes(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
+def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[Episode, ...]:
     """Return six non-overlapping faults in random order, two of which target the master.
 
     n5 never has a fault, so that it can observe the ring changes.
@@ -159,13 +159,13 @@ def _churn_episodes(rng: Random, begins: int, ends: int) -> tuple[Episode, ...]:
     ]
     rng.shuffle(faults)
     faults.insert(rng.randrange(len(faults)), ("join", NEWCOMER))
-    slot_us = (ends - begins) // len(faults)
+    slot_us = (end_us - start_us) // len(faults)
     episodes: list[Episode] = []
     for index, (kind, subject) in enumerate(faults):
         duration_us = slot_us * rng.randint(55, 75) // 100
         if kind == "join":
             duration_us = PERMANENT_US
-        episodes.append(Episode(index + 1, kind, begins + index * slot_us, duration_us, subject))
+        episodes.append(Episode(index + 1, kind, start_us + index * slot_us, duration_us, subject))
     return tuple(episodes)
 
 
@@ -174,12 +174,12 @@ def _choose_witness(episodes: tuple[Episode, ...]) -> str:
     return next(name for name in reversed(FOUNDERS) if name not in targets)
 
 
-def _marks(episodes: tuple[Episode, ...], lasting_us: int) -> tuple[ScheduleMark, ...]:
+def _marks(episodes: tuple[Episode, ...], duration_us: int) -> tuple[ScheduleMark, ...]:
     marks: list[ScheduleMark] = []
     for episode in episodes:
         start_label, end_label = _episode_labels(episode)
         marks.append(ScheduleMark(episode.at, start_label, harm=True))
-        if episode.ends < lasting_us:
+        if episode.ends < duration_us:
             marks.append(ScheduleMark(episode.ends, end_label, harm=False))
     return tuple(sorted(marks, key=lambda mark: mark.at_us))
 
@@ -233,7 +233,7 @@ class PlannedRequest(Struct, frozen=True):
     at: int
     key: str
     reads_only: bool
-    lot: int
+    routing_seed: int
     """Random seed for choosing the nodes that receive the request."""
 
 
@@ -248,13 +248,13 @@ class Commit(Struct, frozen=True):
     """Number of the client operation that made the write."""
 
 
-def planned_requests(rng: Random, load: Load, lasting_us: int) -> tuple[PlannedRequest, ...]:
+def planned_requests(rng: Random, load: Load, duration_us: int) -> tuple[PlannedRequest, ...]:
     """Generate all requests of a run, sorted by time in microseconds since the clients started."""
     requests: list[PlannedRequest] = []
     at = 1
     while True:
         at += 1 + int(rng.expovariate(load.requests_per_s) * SECOND)
-        if at >= lasting_us:
+        if at >= duration_us:
             return tuple(requests)
         hot = rng.random() < load.hot_share
         key = f"h{rng.randrange(load.hot_keys)}" if hot else f"k{rng.randrange(load.keys)}"
@@ -297,7 +297,7 @@ class ScheduledClients(KeyClients):
         """Microseconds since the clients started."""
         return self.nodes.now - self._began
 
-    def ended(self) -> tuple[ClientOperation, ...]:
+    def finished_operations(self) -> tuple[ClientOperation, ...]:
         """Return the finished operations in order of completion."""
         finished = [op for op in self.log.operations.values() if op.ended]
         return tuple(op.plain() for op in sorted(finished, key=lambda op: op.ended))
@@ -313,7 +313,7 @@ class ScheduledClients(KeyClients):
         client = heappop(self._idle_clients)
         if hot and writes:
             self._writers.add(planned.key)
-        rng = Random(planned.lot)
+        rng = Random(planned.routing_seed)
 
         def finish(_op: KeyOperation) -> None:
             if hot and writes:

@@ -153,7 +153,7 @@ class ComparedCluster:
     def start_founders(self) -> None:
         """Start the initial nodes and wait until they are ready. Raises NotFormedError on timeout."""
         self.faults.start_initial_nodes(list(FOUNDERS))
-        if not self.world.until(self.agreed, FORMED_WITHIN_US):
+        if not self.world.until(self.is_stable, FORMED_WITHIN_US):
             kind = self.architecture.kind
             raise NotFormedError(
                 f"seed {self.world.seed}: the five {kind} nodes failed to form a cluster"
@@ -166,7 +166,7 @@ class ComparedCluster:
         """The current master, according to the first running node."""
         return self.cluster.running()[0].policy.rule().master
 
-    def agreed(self) -> bool:
+    def is_stable(self) -> bool:
         """Return whether the cluster is stable. All nodes must agree on the members, the hash ring
         and the master, and no hinted writes may await delivery.
         """
@@ -185,7 +185,7 @@ class ComparedCluster:
         encoded_keys = [key.encode() for key in keys]
 
         def settled() -> bool:
-            return self.agreed() and not self.cluster.differing(encoded_keys)
+            return self.is_stable() and not self.cluster.differing(encoded_keys)
 
         try:
             return self.cluster.wait(
@@ -221,7 +221,7 @@ SIBLING_ARCHITECTURES: frozenset[ArchitectureName] = frozenset({"single", "prima
 DEFAULT_LOAD = Load()
 
 
-class ComparisonOrder(Struct, frozen=True):
+class ComparisonJob(Struct, frozen=True):
     """The parameters of one simulation in a comparison."""
 
     schedule: ScheduleName
@@ -245,12 +245,12 @@ class ComparedRun(Struct, frozen=True):
     discards: tuple[DiscardedWrites, ...]
 
 
-def play(order: ComparisonOrder) -> ArchitectureResult:
+def play(order: ComparisonJob) -> ArchitectureResult:
     """Run one simulation and return its evaluated result."""
     return evaluate_run(order.architecture, run(order))
 
 
-def run(order: ComparisonOrder) -> ComparedRun:
+def run(order: ComparisonJob) -> ComparedRun:
     """Run one simulation and return its observations. Raises NotFormedError if the cluster doesn't
     form.
     """
@@ -288,10 +288,10 @@ def run(order: ComparisonOrder) -> ComparedRun:
 
 
 def run_history(
-    order: ComparisonOrder,
-    what: SchedulePlan,
+    order: ComparisonJob,
+    schedule_plan: SchedulePlan,
     clients: ScheduledClients,
-    reigns: tuple[MasterSpan, ...],
+    master_spans: tuple[MasterSpan, ...],
     moves: OwnerMoves,
     final: dict[str, tuple[str, ...]],
 ) -> RunHistory:
@@ -299,20 +299,20 @@ def run_history(
     checks. `final` contains each key's values at the end of the run.
     """
     return RunHistory(
-        operations=clients.ended(),
-        reigns=reigns,
+        operations=clients.finished_operations(),
+        reigns=master_spans,
         final=final,
         owners_before=moves.first,
         owners_after=moves.last,
         siblings=order.architecture in SIBLING_ARCHITECTURES,
         began=1,
-        until=what.lasting_us,
+        until=schedule_plan.lasting_us,
     )
 
 
 def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
     """Compute the availability, data loss and consistency results of one run."""
-    evidence, fault_span = run.evidence, run.plan.hurt_us
+    evidence, fault_span = run.evidence, run.plan.fault_period_us
     measures = measure(evidence, BUCKET_US)
     during = [op for op in evidence.operations if fault_span[0] <= op.invoked < fault_span[1]]
     per_node = tuple(
@@ -356,13 +356,13 @@ def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
     return masters
 
 
-def check_hot_keys(evidence: RunHistory) -> RegisterVerdict:
+def check_hot_keys(history: RunHistory) -> RegisterVerdict:
     """Check that the operations on the most contended keys are linearizable. The values that were
     read at the end of the run are part of the check.
     """
-    hot = [op for op in evidence.operations if op.key.startswith("h")]
-    final = {key: values for key, values in evidence.final.items() if key.startswith("h")}
-    after = max((max(op.ended, op.invoked) for op in evidence.operations), default=0) + 1
+    hot = [op for op in history.operations if op.key.startswith("h")]
+    final = {key: values for key, values in history.final.items() if key.startswith("h")}
+    after = max((max(op.ended, op.invoked) for op in history.operations), default=0) + 1
     result = check_linearizable(with_final_reads(hot, final, after))
     first = result.anomalies[0] if result.anomalies else None
     return RegisterVerdict(
@@ -374,20 +374,20 @@ def check_hot_keys(evidence: RunHistory) -> RegisterVerdict:
     )
 
 
-def _count_outcomes(began: int, operations: list[ClientOperation]) -> OutcomeCounts:
+def _count_outcomes(start_us: int, operations: list[ClientOperation]) -> OutcomeCounts:
     outcomes = [op.outcome for op in operations]
     return OutcomeCounts(
-        began, outcomes.count("ok"), outcomes.count("failed"), outcomes.count("maybe")
+        start_us, outcomes.count("ok"), outcomes.count("failed"), outcomes.count("maybe")
     )
 
 
 FUNCTION: Final = "cluster.experiments.compare.simulated:play"
-"""Import path of the function that a worker process calls for each `ComparisonOrder`."""
+"""Import path of the function that a worker process calls for each `ComparisonJob`."""
 JOBS: Final = 2
 """Default number of simulations that run in parallel."""
 
 
-def ignore_progress(_done: int, _total: int, _what: str) -> None:
+def ignore_progress(_done: int, _total: int, _label: str) -> None:
     """Discard a progress report. This is the default progress callback."""
 
 
@@ -396,7 +396,7 @@ def compare(
     seed: int,
     architectures: Sequence[ArchitectureName] = ARCHITECTURES,
     on_progress: Progress = ignore_progress,
-    lasting_us: int = 0,
+    duration_us: int = 0,
 ) -> Comparison:
     """Run the same fault schedule against each cluster architecture, and return the results. The
     simulations run one after another in the current process.
@@ -404,8 +404,8 @@ def compare(
     rows: list[ArchitectureResult] = []
     for name in architectures:
         on_progress(len(rows), len(architectures), f"{schedule}: {name}")
-        rows.append(play(ComparisonOrder(schedule, seed, name, lasting_us)))
-    return build_comparison(schedule, seed, lasting_us, rows)
+        rows.append(play(ComparisonJob(schedule, seed, name, duration_us)))
+    return build_comparison(schedule, seed, duration_us, rows)
 
 
 def compare_all(
@@ -413,21 +413,19 @@ def compare_all(
     seed: int,
     architectures: Sequence[ArchitectureName] = ARCHITECTURES,
     on_progress: Progress = ignore_progress,
-    lasting_us: int = 0,
+    duration_us: int = 0,
     jobs: int = JOBS,
 ) -> Iterator[Comparison]:
     """Run several schedules in worker processes, and yield their comparisons in the given order.
 
     Raises WorkerDiedError if a worker crashes.
     """
-    orders = [ComparisonOrder(s, seed, a, lasting_us) for s in schedules for a in architectures]
-    rows: dict[ComparisonOrder, ArchitectureResult] = {}
+    orders = [ComparisonJob(s, seed, a, duration_us) for s in schedules for a in architectures]
+    rows: dict[ComparisonJob, ArchitectureResult] = {}
     yielded = 0
     on_progress(0, len(orders), "")
     envs = [{}] * max(1, min(jobs, len(orders)))
-    with WorkerPool[ComparisonOrder, ArchitectureResult](
-        FUNCTION, ArchitectureResult, envs
-    ) as pool:
+    with WorkerPool[ComparisonJob, ArchitectureResult](FUNCTION, ArchitectureResult, envs) as pool:
         for order, row in pool.play(orders):
             rows[order] = row
             on_progress(len(rows), len(orders), f"{order.schedule}: {order.architecture}")
@@ -437,20 +435,20 @@ def compare_all(
                     break
                 yielded += 1
                 results = [rows[o] for o in schedule_orders]
-                yield build_comparison(schedule_orders[0].schedule, seed, lasting_us, results)
+                yield build_comparison(schedule_orders[0].schedule, seed, duration_us, results)
 
 
 def build_comparison(
     schedule: ScheduleName,
     seed: int,
-    lasting_us: int,
+    duration_us: int,
     rows: Sequence[ArchitectureResult],
     load: Load = DEFAULT_LOAD,
 ) -> Comparison:
     """Build a `Comparison` from the results of several architectures under the same faults and
     random seed. The comparison includes a description of the fault schedule.
     """
-    schedule_plan = plan(schedule, seed, lasting_us)
+    schedule_plan = plan(schedule, seed, duration_us)
     requests = planned_requests(
         RandomStreams(seed).stream("wishes"), load, schedule_plan.lasting_us
     )
@@ -462,6 +460,6 @@ def build_comparison(
         lasting_us=schedule_plan.lasting_us,
         rate_per_s=round(operations * SECOND / schedule_plan.lasting_us, 1),
         marks=schedule_plan.marks,
-        hurt_us=schedule_plan.hurt_us,
+        hurt_us=schedule_plan.fault_period_us,
         rows=tuple(rows),
     )

@@ -14,32 +14,32 @@ from cluster.experiments.compare.schedules import (
 )
 
 
-def verdict(row: ArchitectureResult, plan: SchedulePlan) -> str:
+def verdict(result: ArchitectureResult, plan: SchedulePlan) -> str:
     """Return a one-sentence summary of an architecture's result, with the worst problems first.
 
     Lost writes come before failed requests. If no writes were lost, the summary says so, because
     that is the benefit for which an architecture gives up availability.
     """
     parts = [
-        *_describe_losses(row),
-        _describe_availability(row, plan),
-        *_describe_anomalies(row),
-        *_describe_moves(row),
+        *_describe_losses(result),
+        _describe_availability(result, plan),
+        *_describe_anomalies(result),
+        *_describe_moves(result),
     ]
-    if not row.measures.lost_count and not row.measures.unread:
+    if not result.measures.lost_count and not result.measures.unread:
         parts.append("lost no writes")
-    if row.settled_us is None:
+    if result.settled_us is None:
         parts.append("and had not converged by the final read")
     text = ", ".join(parts)
     return text[:1].upper() + text[1:] + "."
 
 
-def _describe_losses(row: ArchitectureResult) -> list[str]:
-    measures = row.measures
+def _describe_losses(result: ArchitectureResult) -> list[str]:
+    measures = result.measures
     parts: list[str] = []
     if measures.lost_count:
         lost = f"lost {measures.lost_count:,} of {_format_write_count(measures.acknowledged)}"
-        reason = _describe_loss_cause(row)
+        reason = _describe_loss_cause(result)
         parts.append(f"{lost}: {reason}" if reason else lost)
     elif measures.dual_master_us:
         parts.append(f"had two masters for {seconds(measures.dual_master_us)}")
@@ -50,17 +50,17 @@ def _describe_losses(row: ArchitectureResult) -> list[str]:
     return parts
 
 
-def _describe_loss_cause(row: ArchitectureResult) -> str:
+def _describe_loss_cause(result: ArchitectureResult) -> str:
     """Return a phrase that explains why writes were lost, such as "two masters for 3.0 s". The
     explanation is based on what the masters reported.
     """
     parts: list[str] = []
-    if row.measures.dual_master_us >= HANDOVER_OVERLAP_US:
-        parts.append(f"two masters for {seconds(row.measures.dual_master_us)}")
+    if result.measures.dual_master_us >= HANDOVER_OVERLAP_US:
+        parts.append(f"two masters for {seconds(result.measures.dual_master_us)}")
     for node, master in sorted(
-        {(discard.node, discard.master) for discard in row.discards if discard.count}
+        {(discard.node, discard.master) for discard in result.discards if discard.count}
     ):
-        count = sum(d.count for d in row.discards if (d.node, d.master) == (node, master))
+        count = sum(d.count for d in result.discards if (d.node, d.master) == (node, master))
         parts.append(f"{node} discarded {count:,} records to resync with {master}")
     return " and ".join(parts)
 
@@ -69,47 +69,49 @@ def _format_write_count(acknowledged: int) -> str:
     return f"{acknowledged:,} acknowledged writes"
 
 
-def _describe_availability(row: ArchitectureResult, plan: SchedulePlan) -> str:
+def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> str:
     """Return a phrase that says what percentage of requests succeeded during the fault. The phrase
     also mentions the nodes that served no requests.
     """
-    started_at, ended = plan.hurt_us
+    started_at, ended = plan.fault_period_us
     span = seconds(ended - started_at)
-    share = row.during.share
+    share = result.during.share
     if share is None:
         return "received no requests"
-    if row.during.ok == 0:
-        alive = sum(1 for counts in row.asked if counts.tried)
+    if result.during.ok == 0:
+        alive = sum(1 for counts in result.asked if counts.tried)
         return f"served no requests for {span} with {alive} nodes alive"
-    unserved = [counts.node for counts in row.asked if counts.tried and not counts.ok]
+    unserved = [counts.node for counts in result.asked if counts.tried and not counts.ok]
     description = f"served {percent(share)} during the {span} fault"
     if unserved:
         description += f", none on {' '.join(unserved)}"
-    elif plan.name == "split-2-3" and writes_on_both_sides(row.asked, plan):
+    elif plan.name == "split-2-3" and writes_on_both_sides(result.asked, plan):
         description += ", wrote on both sides"
     return description
 
 
-def writes_on_both_sides(asked: tuple[NodeAnswers, ...], plan: SchedulePlan) -> bool:
+def writes_on_both_sides(node_counts: tuple[NodeAnswers, ...], plan: SchedulePlan) -> bool:
     """Return whether nodes on both sides of the network partition acknowledged writes during the
     partition.
     """
     split = next(episode for episode in plan.episodes if episode.kind == "partition")
     minority = {split.subject, *split.peers}
-    written = {counts.node for counts in asked if counts.written}
+    written = {counts.node for counts in node_counts if counts.written}
     return bool(written & minority) and bool(written - minority)
 
 
-def _describe_anomalies(row: ArchitectureResult) -> list[str]:
+def _describe_anomalies(result: ArchitectureResult) -> list[str]:
     parts: list[str] = []
-    if row.single.answer == "no":
-        parts.append(f"was not linearizable ({row.single.anomaly})")
-    if row.measures.stale_count:
-        parts.append(f"{_format_read_count(row.measures.stale_count)} missed an acknowledged write")
-    if row.measures.nowhere_count:
-        parts.append(f"returned {row.measures.nowhere_count:,} values that no client wrote")
-    if row.split_terms:
-        parts.append(f"had two masters in {len(row.split_terms)} terms")
+    if result.single.answer == "no":
+        parts.append(f"was not linearizable ({result.single.anomaly})")
+    if result.measures.stale_count:
+        parts.append(
+            f"{_format_read_count(result.measures.stale_count)} missed an acknowledged write"
+        )
+    if result.measures.nowhere_count:
+        parts.append(f"returned {result.measures.nowhere_count:,} values that no client wrote")
+    if result.split_terms:
+        parts.append(f"had two masters in {len(result.split_terms)} terms")
     return parts
 
 
@@ -117,5 +119,9 @@ def _format_read_count(count: int) -> str:
     return "1 read" if count == 1 else f"{count:,} reads"
 
 
-def _describe_moves(row: ArchitectureResult) -> list[str]:
-    return [f"moved {percent(row.moved_share)} of all replicas"] if row.moved.places_moved else []
+def _describe_moves(result: ArchitectureResult) -> list[str]:
+    return (
+        [f"moved {percent(result.moved_share)} of all replicas"]
+        if result.moved.places_moved
+        else []
+    )

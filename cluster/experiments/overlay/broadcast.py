@@ -64,7 +64,7 @@ class Plumtree:
 
     # --- neighbours ---------------------------------------------------------------------------
 
-    def linked(self, peer: PeerId, now: int) -> list[TreeEffect]:
+    def on_link_up(self, peer: PeerId, now: int) -> list[TreeEffect]:
         """Add a new neighbour to the broadcast tree. The neighbour is sent the identifiers of
         recent broadcasts, so that it can request any that it missed.
         """
@@ -75,7 +75,7 @@ class Plumtree:
             self._send(peer, IHave(tuple(self._cache)[-self._config.announced_max :]))
         return self._take_effects()
 
-    def unlinked(self, peer: PeerId) -> None:
+    def on_link_down(self, peer: PeerId) -> None:
         """Remove a former neighbour from the tree and from all pending announcements."""
         self.eager.pop(peer, None)
         self.lazy.pop(peer, None)
@@ -117,7 +117,7 @@ class Plumtree:
                 self._make_lazy(sender)
         return self._take_effects()
 
-    def wake(self, timer: OverlayTimer, now: int) -> list[TreeEffect]:
+    def on_timer(self, timer: OverlayTimer, now: int) -> list[TreeEffect]:
         self._now = now
         kind, dot = timer
         if dot is None:

@@ -35,14 +35,14 @@ class CausalOrder:
     """
 
     def __init__(
-        self, name: PeerId, config: CausalConfig, had: Mapping[PeerId, int] | None = None
+        self, name: PeerId, config: CausalConfig, delivered: Mapping[PeerId, int] | None = None
     ) -> None:
-        """Create the buffer. A peer that joins late passes `had`, which maps each author to the
+        """Create the buffer. A peer that joins late passes `delivered`, which maps each author to the
         sequence number of its last delivered broadcast.
         """
         self.name = name
         self._config = config
-        self._delivered: dict[PeerId, int] = dict(had or {})
+        self._delivered: dict[PeerId, int] = dict(delivered or {})
         """Sequence number of the last delivered broadcast of each author."""
         self._frontier: dict[PeerId, int] = {}
         """Direct dependencies of the next local broadcast. There is at most one per author, because
@@ -77,7 +77,7 @@ class CausalOrder:
         self._mark_delivered(broadcast)
         return broadcast
 
-    def take(self, broadcast: BroadcastMessage) -> list[BroadcastMessage] | Refused:
+    def receive(self, broadcast: BroadcastMessage) -> list[BroadcastMessage] | Refused:
         """Accept a broadcast, and return all broadcasts that are now deliverable, in causal order.
 
         If the broadcast is rejected, return the reason instead.

@@ -42,7 +42,7 @@ class PartialView:
     ends agree even if requests and disconnects cross. Second, as in Partisan, a peer with fewer
     than `active_min` links periodically requests more.
 
-    The driver detects failures and reports them by calling `lost`.
+    The driver detects failures and reports them by calling `on_link_lost`.
     """
 
     def __init__(self, name: PeerId, config: ViewConfig, rng: Random) -> None:
@@ -112,7 +112,7 @@ class PartialView:
                 self._merge_passive(names, self._offered)
         return self._take_effects()
 
-    def lost(self, peer: PeerId, now: int) -> list[ViewEffect]:
+    def on_link_lost(self, peer: PeerId, now: int) -> list[ViewEffect]:
         """Handle a broken link or a failed connection by treating the peer as dead."""
         self._now = now
         self.passive.pop(peer, None)
@@ -124,7 +124,7 @@ class PartialView:
             self._promote()
         return self._take_effects()
 
-    def wake(self, timer: tuple[str, None], now: int) -> list[ViewEffect]:
+    def on_timer(self, timer: tuple[str, None], now: int) -> list[ViewEffect]:
         """Run the periodic task whose timer has expired. One task exchanges peer names with other
         peers, and the other task looks for more neighbours.
         """
@@ -171,7 +171,9 @@ class PartialView:
         onward = [peer for peer in self.active if peer not in (sender, newcomer)]
         if hops <= 0 or not onward:
             if newcomer not in self.active and newcomer not in self._pending_requests:
-                self._send(newcomer, RequestLink(self._register_request(newcomer), must=True))
+                self._send(
+                    newcomer, RequestLink(self._register_request(newcomer), high_priority=True)
+                )
             return
         if hops == self._config.passive_walk:
             self._add_passive(newcomer)
@@ -241,7 +243,9 @@ class PartialView:
         ]
         if candidates:
             peer = self._rng.choice(candidates)
-            self._send(peer, RequestLink(self._register_request(peer), must=not self.active))
+            self._send(
+                peer, RequestLink(self._register_request(peer), high_priority=not self.active)
+            )
 
     # --- passive view -------------------------------------------------------------------------
 

@@ -48,12 +48,12 @@ class ForwardJoin(Struct, frozen=True, array_like=True, tag=2):
 class RequestLink(Struct, frozen=True, array_like=True, tag=3):
     """A request to become neighbours.
 
-    A peer whose active view is full replies with `RefuseLink`, unless `must` is true. The sender
-    sets `must` if it has no neighbours or is at the end of a `ForwardJoin` walk.
+    A peer whose active view is full replies with `RefuseLink`, unless `high_priority` is true. The sender
+    sets `high_priority` if it has no neighbours or is at the end of a `ForwardJoin` walk.
     """
 
     number: int
-    must: bool
+    high_priority: bool
 
 
 class AcceptLink(Struct, frozen=True, array_like=True, tag=4):
@@ -168,7 +168,7 @@ class SendToPeer(Struct, frozen=True):
 
 
 class WakeAt(Struct, frozen=True):
-    """An instruction for the driver to call `wake` at a given time. Timers cannot be cancelled, so
+    """An instruction for the driver to call `on_timer` at a given time. Timers cannot be cancelled, so
     the handlers ignore timers that are out of date.
     """
 

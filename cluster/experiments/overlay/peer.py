@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from random import Random
+from typing import Final
 
 from cluster.config import TreeConfig, ViewConfig
 from cluster.experiments.overlay.broadcast import Flooding, Plumtree
@@ -23,6 +24,8 @@ from cluster.experiments.overlay.messages import (
     Prune,
     ViewEffect,
 )
+
+TIMERS: Final = frozenset((SHUFFLE, PROMOTE))
 
 
 class OverlayPeer:
@@ -61,13 +64,13 @@ class OverlayPeer:
             return list[OverlayEffect](self._flood.receive(message, sender, list(self.view.active)))
         return self._apply_view_effects(self.view.receive(message, sender, now), now)
 
-    def lost(self, peer: PeerId, now: int) -> list[OverlayEffect]:
-        return self._apply_view_effects(self.view.lost(peer, now), now)
+    def on_link_lost(self, peer: PeerId, now: int) -> list[OverlayEffect]:
+        return self._apply_view_effects(self.view.on_link_lost(peer, now), now)
 
-    def wake(self, timer: OverlayTimer, now: int) -> list[OverlayEffect]:
+    def on_timer(self, timer: OverlayTimer, now: int) -> list[OverlayEffect]:
         if timer in (SHUFFLE, PROMOTE):
-            return self._apply_view_effects(self.view.wake((timer[0], None), now), now)
-        return list[OverlayEffect](self.tree.wake(timer, now))
+            return self._apply_view_effects(self.view.on_timer((timer[0], None), now), now)
+        return list[OverlayEffect](self.tree.on_timer(timer, now))
 
     def _apply_view_effects(self, effects: list[ViewEffect], now: int) -> list[OverlayEffect]:
         """Update the broadcast tree after this peer's neighbours have changed. Return the given
@@ -77,7 +80,7 @@ class OverlayPeer:
         for effect in effects:
             combined.append(effect)
             if isinstance(effect, LinkUp):
-                combined += self.tree.linked(effect.peer, now)
+                combined += self.tree.on_link_up(effect.peer, now)
             elif isinstance(effect, LinkDown):
-                self.tree.unlinked(effect.peer)
+                self.tree.on_link_down(effect.peer)
         return combined

@@ -97,7 +97,7 @@ class QuestionRound:
         if isinstance(effect, DuplicateBroadcast) or effect.sender == peer:
             return
         order, broadcast = self._causal_buffers[peer], effect.broadcast
-        deliverable = order.take(broadcast)
+        deliverable = order.receive(broadcast)
         self._counts.waiting_most = max(self._counts.waiting_most, order.waiting)
         if not self._ordered:
             self._on_read(peer, broadcast.dot)

@@ -58,13 +58,13 @@ class OverlayRun(Struct, frozen=True):
     most_links: int
     """Largest number of links at any one peer."""
     flood: BroadcastTrace
-    calm: BroadcastTrace
+    healthy: BroadcastTrace
     """Trace of a tree broadcast without failures."""
-    disaster: BroadcastTrace
+    during_failure: BroadcastTrace
     """Trace of the broadcast that was published at the moment when the peers were killed."""
-    after: BroadcastTrace
+    after_repair: BroadcastTrace
     """Trace of a broadcast along the repaired tree."""
-    judged: tuple[BroadcastTrace, ...]
+    measured: tuple[BroadcastTrace, ...]
     """Traces of the measured broadcasts before the failures."""
     repaired: tuple[BroadcastTrace, ...]
     """Traces of the measured broadcasts after the repair."""
@@ -129,7 +129,7 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
         if not repair_us and not world.count_one_sided_links() and world.count_components() == 1:
             repair_us = world.now - killed_at
             note("right", world.now, "the overlay is connected and has no links to failed peers")
-    disaster = recorder.finish(f"{len(victims)} peers fail at the start", like=measured[0])
+    disaster = recorder.finish(f"{len(victims)} peers fail at the start", layout_from=measured[0])
 
     authors = [source, *rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)]
     repaired = [_trace_broadcast(world, recorder, author, "After the repair") for author in authors]
@@ -159,10 +159,10 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
         links=links,
         most_links=most_links,
         flood=flood,
-        calm=measured[0],
-        disaster=disaster,
-        after=after_repair,
-        judged=tuple(measured),
+        healthy=measured[0],
+        during_failure=disaster,
+        after_repair=after_repair,
+        measured=tuple(measured),
         repaired=tuple(repaired),
         repair_us=repair_us,
         by_arrival=by_arrival,
@@ -176,7 +176,7 @@ def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...
     of many peers.
     """
     result = run_overlay(PairRun(seed), peers)
-    return result.flood, result.calm, result.disaster, result.after
+    return result.flood, result.healthy, result.during_failure, result.after_repair
 
 
 def _trace_broadcast(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
+import msgspec
 from msgspec import Struct
 
 from cluster.experiments.overlay.messages import (
@@ -37,33 +38,33 @@ class BroadcastTrace(Struct, frozen=True):
     """Parent of each peer in the diagram's layout. It can come from an earlier trace, so that the
     peers keep their positions.
     """
-    mended: tuple[int, ...]
+    grafted: tuple[int, ...] = msgspec.field(name="mended")
     """Peers that received the broadcast over a link that was not in the tree when it was published.
     """
     dead: tuple[int, ...]
-    again: tuple[int, ...]
+    duplicates_us: tuple[int, ...] = msgspec.field(name="again")
     """Arrival times of the duplicate copies."""
     links: int
     """Number of links between live peers when the recording started."""
-    among: int
+    live_at_start: int = msgspec.field(name="among")
     """Number of live peers when the recording started."""
     most_sent: int
     """Number of copies that the busiest peer sent."""
 
     @property
-    def living(self) -> int:
+    def live_peers(self) -> int:
         """Number of live peers, including the source."""
         return len(self.reached) - len(self.dead)
 
     @property
-    def lasts_us(self) -> int:
+    def duration_us(self) -> int:
         """Microseconds until the last peer received the broadcast."""
         return max(self.reached)
 
     @property
     def ends_us(self) -> int:
         """Microseconds until the last copy arrived, including duplicates."""
-        return max(self.lasts_us, self.again[-1] if self.again else 0)
+        return max(self.duration_us, self.duplicates_us[-1] if self.duplicates_us else 0)
 
     def reached_by(self, at_us: int) -> int:
         """Return the number of peers that have received the broadcast by time `at_us`."""
@@ -71,12 +72,12 @@ class BroadcastTrace(Struct, frozen=True):
 
     def duplicates_by(self, at_us: int) -> int:
         """Return the number of duplicate copies that have arrived by time `at_us`."""
-        return bisect_right(self.again, at_us)
+        return bisect_right(self.duplicates_us, at_us)
 
     @property
     def deliveries(self) -> int:
         """Number of peers that received the broadcast, excluding the source."""
-        return self.reached_by(self.lasts_us) - 1
+        return self.reached_by(self.duration_us) - 1
 
     def hops(self) -> tuple[int, ...]:
         """Return the number of hops that the broadcast took to each peer, or `NEVER` if it didn't
@@ -129,9 +130,9 @@ class BroadcastRecorder:
         self._links, self._live_count = len(world.links()), len(world.peers)
         world.sent_by.clear()
 
-    def finish(self, title: str, like: BroadcastTrace | None = None) -> BroadcastTrace:
+    def finish(self, title: str, layout_from: BroadcastTrace | None = None) -> BroadcastTrace:
         """Stop recording, and return a trace of how the broadcast spread. If another trace is
-        passed as `like`, the new trace reuses its diagram layout.
+        passed as `layout_from`, the new trace reuses its diagram layout.
         """
         names = sorted([*self._world.peers, *self._world.dead])
         numbers = {name: number for number, name in enumerate(names)}
@@ -153,12 +154,12 @@ class BroadcastRecorder:
             source=source,
             reached=tuple(reached),
             parent=tuple(parent),
-            tree=like.tree if like is not None else tuple(parent),
-            mended=tuple(sorted(repaired_peers)),
+            tree=layout_from.tree if layout_from is not None else tuple(parent),
+            grafted=tuple(sorted(repaired_peers)),
             dead=tuple(numbers[name] for name in sorted(self._world.dead)),
-            again=tuple(self._duplicate_times),
+            duplicates_us=tuple(self._duplicate_times),
             links=self._links,
-            among=self._live_count,
+            live_at_start=self._live_count,
             most_sent=max(self._world.sent_by.values(), default=0),
         )
 

@@ -76,12 +76,12 @@ class OverlayWorld:
         self,
         seed: int,
         *,
-        air: LinkDelays = EVEN_DELAYS,
+        delays: LinkDelays = EVEN_DELAYS,
         view: ViewConfig | None = None,
         tree: TreeConfig | None = None,
     ) -> None:
         self.random = RandomStreams(seed)
-        self.air = air
+        self.air = delays
         self.now = 0
         self.peers: dict[PeerId, OverlayPeer] = {}
         """Live peers, in order of creation."""
@@ -145,9 +145,9 @@ class OverlayWorld:
         self._perform(author, self.peers[author].flood(broadcast))
         return broadcast.dot
 
-    def run(self, us: int) -> None:
-        """Advance the simulation by `us` microseconds."""
-        end = self.now + us
+    def run(self, duration_us: int) -> None:
+        """Advance the simulation by `duration_us` microseconds."""
+        end = self.now + duration_us
         heap = self._heap
         while heap and heap[0][0] <= end:
             self.now, _, name, sender, payload = heappop(heap)
@@ -157,9 +157,9 @@ class OverlayWorld:
                     self._refuse_connection(name, sender)
             elif sender is None:
                 assert isinstance(payload, tuple)
-                self._perform(name, peer.wake(payload, self.now))
+                self._perform(name, peer.on_timer(payload, self.now))
             elif payload is None:
-                self._perform(name, peer.lost(sender, self.now))
+                self._perform(name, peer.on_link_lost(sender, self.now))
             else:
                 assert not isinstance(payload, tuple)
                 self._perform(name, peer.receive(payload, sender, self.now))

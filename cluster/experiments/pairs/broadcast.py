@@ -18,7 +18,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
 )
@@ -49,11 +49,11 @@ MESSAGES: Final = ("deliver", "spread")
 class BroadcastCost(Struct):
     """The message counts for one broadcast, as reported by the nodes."""
 
-    wire: int
+    messages: int
     """Number of messages sent between nodes."""
-    most_wire: int
+    messages_max: int
     """Number of messages that the busiest node sent."""
-    handed: int
+    deliveries: int
     """Number of deliveries to individual subscribers."""
 
 
@@ -68,22 +68,22 @@ def run_per_subscriber(run: PairRun, each: int = SUBSCRIBERS_PER_NODE) -> PairOu
         claims=(
             check(
                 "per subscriber: one network message for each remote subscriber",
-                (per_subscriber.wire, "==", (NODES - 1) * each, "messages"),
+                (per_subscriber.messages, "==", (NODES - 1) * each, "messages"),
                 of=subscribers,
             ),
             check(
                 "per node: one network message for each remote node",
-                (per_node.wire, "==", NODES - 1, "messages"),
+                (per_node.messages, "==", NODES - 1, "messages"),
                 of=subscribers,
             ),
             check(
                 "per subscriber: every subscriber receives the broadcast once",
-                (per_subscriber.handed, "==", NODES * each, "deliveries"),
+                (per_subscriber.deliveries, "==", NODES * each, "deliveries"),
                 of=subscribers,
             ),
             check(
                 "per node: every subscriber receives the broadcast once",
-                (per_node.handed, "==", NODES * each, "deliveries"),
+                (per_node.deliveries, "==", NODES * each, "deliveries"),
                 of=subscribers,
             ),
         ),
@@ -92,22 +92,22 @@ def run_per_subscriber(run: PairRun, each: int = SUBSCRIBERS_PER_NODE) -> PairOu
 
 def _cost_figures(cost: BroadcastCost) -> tuple[Figure, ...]:
     return (
-        Figure("network messages", cost.wire, "messages", code="wire-messages"),
+        Figure("network messages", cost.messages, "messages", code="wire-messages"),
         Figure(
             "messages sent by the busiest node",
-            cost.most_wire,
+            cost.messages_max,
             "messages",
             code="busiest-node-messages",
         ),
-        Figure("deliveries to subscribers", cost.handed, "deliveries", code="deliveries"),
+        Figure("deliveries to subscribers", cost.deliveries, "deliveries", code="deliveries"),
     )
 
 
-def _measure_broadcast(run: PairRun, way: Way, subscribers_per_node: int) -> BroadcastCost:
+def _measure_broadcast(run: PairRun, variant: Variant, subscribers_per_node: int) -> BroadcastCost:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
-    cluster = PairCluster(run, way, NODES, replace(QUIET, observe=observe))
+    cluster = PairCluster(run, variant, NODES, replace(QUIET, observe=observe))
     for name in cluster.expected:
-        cluster.order(name, ListenCommand(TOPIC, subscribers_per_node))
+        cluster.send_checked(name, ListenCommand(TOPIC, subscribers_per_node))
     cluster.note(
         f"{subscribers_per_node} subscribers per node, {NODES * subscribers_per_node} in total"
     )
@@ -126,9 +126,9 @@ def _measure_broadcast(run: PairRun, way: Way, subscribers_per_node: int) -> Bro
 
     cluster.world.watchers.append(on_fact)
     cluster.world.handover_watchers.append(on_delivery)
-    per_subscriber = way == "wrong"
+    per_subscriber = variant == "wrong"
     command = ScatterCommand(TOPIC, PAYLOAD) if per_subscriber else PublishCommand(TOPIC, PAYLOAD)
-    cluster.order(publisher, command)
+    cluster.send_checked(publisher, command)
     description = "one message per subscriber" if per_subscriber else "one message per node"
     cluster.note(f"{publisher} broadcasts with {description}")
     cluster.run(2 * SECOND + 2 * PULSE_US)
@@ -175,10 +175,12 @@ def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
     result = run_overlay(run, peers)
     flood_duplicates, tree_duplicates = (
         _duplicates_per_delivery((result.flood,)),
-        _duplicates_per_delivery(result.judged),
+        _duplicates_per_delivery(result.measured),
     )
-    survivors = result.after.living
-    missed = sum(trace.living - trace.reached_by(trace.lasts_us) for trace in result.repaired)
+    survivors = result.after_repair.live_peers
+    missed = sum(
+        trace.live_peers - trace.reached_by(trace.duration_us) for trace in result.repaired
+    )
     arrival, cause = result.by_arrival, result.by_cause
     return PairOutcome(
         wrong=_mesh_figures(result, flood_duplicates),
@@ -202,7 +204,7 @@ def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
             check(
                 "an established broadcast tree sends few duplicates",
                 (tree_duplicates, "<", DUPLICATES_MOST, "duplicates per delivery"),
-                of=(sum(trace.deliveries for trace in result.judged), "deliveries"),
+                of=(sum(trace.deliveries for trace in result.measured), "deliveries"),
             ),
             check(
                 "after 30% of peers fail, the repaired overlay reaches every survivor",
@@ -256,7 +258,7 @@ def _mesh_figures(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, 
 
 
 def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure, ...]:
-    calm, disaster = result.calm, result.disaster
+    calm, disaster = result.healthy, result.during_failure
     return (
         Figure("links", result.links, "links", code="links"),
         Figure("links of the busiest peer", result.most_links, "links", code="busiest-peer-links"),
@@ -280,7 +282,9 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
             code="causality-violations",
         ),
         Figure("longest broadcast path", max(calm.hops()), "hops", code="max-hops"),
-        Figure("time to reach every peer", in_seconds(calm.lasts_us), "s", code="broadcast-time"),
+        Figure(
+            "time to reach every peer", in_seconds(calm.duration_us), "s", code="broadcast-time"
+        ),
         Figure(
             "time to repair the overlay",
             in_seconds(result.repair_us),
@@ -289,13 +293,13 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
         ),
         Figure(
             "peers reached during the failure",
-            disaster.reached_by(disaster.lasts_us),
-            f"of {disaster.living} survivors",
+            disaster.reached_by(disaster.duration_us),
+            f"of {disaster.live_peers} survivors",
             code="reached-during-failure",
         ),
         Figure(
             "peers reached over non-tree links",
-            len(disaster.mended),
+            len(disaster.grafted),
             "peers",
             code="reached-off-tree",
         ),
@@ -317,7 +321,11 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
 def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
     """Return how many redundant copies of a broadcast a peer received, on average."""
     delivered = sum(trace.deliveries for trace in traces)
-    return round(sum(len(trace.again) for trace in traces) / delivered, 2) if delivered else 0.0
+    return (
+        round(sum(len(trace.duplicates_us) for trace in traces) / delivered, 2)
+        if delivered
+        else 0.0
+    )
 
 
 def _ticks_per_second(links: int) -> float:

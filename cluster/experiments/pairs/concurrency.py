@@ -21,7 +21,7 @@ STEPS_MAX: Final = 20_000
 """Maximum number of steps in one run. Exceeding it indicates a bug in the tasks."""
 
 
-class EndlessError(Exception):
+class StepLimitError(Exception):
     """The tasks did not finish within `STEPS_MAX` steps."""
 
 
@@ -53,7 +53,7 @@ class StepScheduler:
         """
         while ready := [index for index, (_, is_ready) in enumerate(self._tasks) if is_ready()]:
             if self.taken >= STEPS_MAX:
-                raise EndlessError(f"the tasks did not finish within {STEPS_MAX:,} steps")
+                raise StepLimitError(f"the tasks did not finish within {STEPS_MAX:,} steps")
             self.taken += 1
             index = self._rng.choice(ready)
             task, _ = self._tasks[index]

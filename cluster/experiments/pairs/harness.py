@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config, ObserveConfig
-from cluster.experiments.pairs.model import PairRun, Way
+from cluster.experiments.pairs.model import PairRun, Variant
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
 from cluster.membership.members import MemberState, NodeId
@@ -46,7 +46,7 @@ class PairCluster(SimulatedCluster):
     def __init__(
         self,
         pair_run: PairRun,
-        way: Way,
+        variant: Variant,
         size: int,
         config: Config = QUIET,
         watcher: FactWatcher | None = None,
@@ -57,7 +57,7 @@ class PairCluster(SimulatedCluster):
         super().__init__(World(pair_run.seed, config))
         if watcher is not None:
             self.world.watchers.append(watcher)
-        self.way: Way = way
+        self.way: Variant = variant
         self._pair_run = pair_run
         self._began = self.world.now
         self.start_initial_nodes(size)
@@ -91,10 +91,10 @@ class PairCluster(SimulatedCluster):
         return self.ask_all(asks, at_once, report_progress)
 
     def write(
-        self, puts: Iterable[tuple[str, PutRequest]], at_once: int = CONCURRENT_REQUESTS
+        self, puts: Iterable[tuple[str, PutRequest]], concurrency: int = CONCURRENT_REQUESTS
     ) -> None:
         """Send write requests. Raises NotReachedError unless every write is acknowledged."""
-        answers = self.load(puts, "keys written", at_once)
+        answers = self.load(puts, "keys written", concurrency)
         written = sum(answer.written for answer in answers)
         if written != len(answers):
             raise NotReachedError(
@@ -102,7 +102,7 @@ class PairCluster(SimulatedCluster):
                 "injected"
             )
 
-    def order(self, name: str, request: Request) -> None:
+    def send_checked(self, name: str, request: Request) -> None:
         """Send a request that is expected to succeed. Raises NotReachedError if the node rejects
         it.
         """
@@ -188,8 +188,8 @@ class QuizRooms:
     def open(self, room: str, keep: Keep, behaviour: str = "quiz") -> None:
         """Open a room and ask its question. Raises NotReachedError if the room cannot be opened."""
         node = self._cluster.expected[0]
-        self._cluster.order(node, RoomRequest(room, "open", b"{}", behaviour, keep))
-        self._cluster.order(node, room_call(room, {"ask": OPEN_QUESTION}))
+        self._cluster.send_checked(node, RoomRequest(room, "open", b"{}", behaviour, keep))
+        self._cluster.send_checked(node, room_call(room, {"ask": OPEN_QUESTION}))
         self.acknowledged[room] = 0
 
     def answer(self, asks: list[tuple[str, str]]) -> None:
@@ -205,14 +205,14 @@ class QuizRooms:
                 if reply.get("right") and not reply["again"]:
                     self.acknowledged[room] += POINTS
 
-    def shown(self, at: str, room: str) -> tuple[int, RoomResponse]:
+    def reported_score(self, node: str, room: str) -> tuple[int, RoomResponse]:
         """Return the total points that a quiz room reports, and the raw response. The request is
-        sent to the node `at`.
+        sent to the node `node`.
         """
-        (answer,) = self._cluster.ask_all([(at, room_call(room, {"scores": {}}, again=True))])
+        (answer,) = self._cluster.ask_all([(node, room_call(room, {"scores": {}}, again=True))])
         response = answer.response
         if not isinstance(response, RoomResponse):
-            raise NotReachedError(f"{room} did not respond through {at}: {response}")
+            raise NotReachedError(f"{room} did not respond through {node}: {response}")
         return sum(json.loads(response.reply)["scores"].values()), response
 
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:

@@ -17,7 +17,7 @@ from msgspec import Struct
 from cluster.config import SECOND
 from cluster.experiments import PAIR_MODULES
 
-Way = Literal["wrong", "right"]
+Variant = Literal["wrong", "right"]
 Relation = Literal[">", ">=", "<=", "<", "=="]
 Progress = Callable[[str], None]
 """Callback that receives a line of progress text."""
@@ -44,7 +44,7 @@ BOUNDS: Final[dict[Relation, str]] = {
 class PairStep(Struct, frozen=True):
     """One step of an experiment. Its time is in microseconds since the start of the simulation."""
 
-    way: Way
+    way: Variant
     at_us: int
     text: str
 
@@ -112,12 +112,15 @@ class PairRecord(Struct, frozen=True):
         return bool(self.claims) and all(claim.held for claim in self.claims)
 
 
-_WAY_PREFIXES: Final[dict[Way, str]] = {"wrong": "wrong way: ", "right": "right way: "}  # verbatim
+_WAY_PREFIXES: Final[dict[Variant, str]] = {
+    "wrong": "wrong way: ",
+    "right": "right way: ",
+}  # verbatim
 """Prefix of a progress line for each variant. Progress crosses process boundaries as plain strings.
 """
 
 
-def split_progress(line: str) -> tuple[Way | None, str]:
+def split_progress(line: str) -> tuple[Variant | None, str]:
     """Parse a progress message into a design and the remaining text. The design is "wrong" or
     "right", depending on the message's prefix, or None if there is no such prefix.
     """
@@ -135,17 +138,17 @@ class PairRun:
         self.steps: list[PairStep] = []
         self._progress = progress
 
-    def note(self, way: Way, at_us: int, text: str) -> None:
+    def note(self, variant: Variant, at_us: int, text: str) -> None:
         """Add a step to the experiment's log, and also show it as a progress message. `at_us` is
         the simulated time of the step, in microseconds.
         """
-        self.steps.append(PairStep(way, at_us, text))
-        self.report_progress(way, text)
+        self.steps.append(PairStep(variant, at_us, text))
+        self.report_progress(variant, text)
 
-    def report_progress(self, way: Way, text: str) -> None:
+    def report_progress(self, variant: Variant, text: str) -> None:
         """Report progress without adding a step to the record."""
         if self._progress is not None:
-            self._progress(f"{_WAY_PREFIXES[way]}{text}")
+            self._progress(f"{_WAY_PREFIXES[variant]}{text}")
 
 
 class PairOutcome(Struct, frozen=True):

@@ -16,7 +16,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
     percent,
@@ -95,15 +95,15 @@ def slope(points: list[tuple[int, int]]) -> float:
     return sum((x - mean_x) * (y - mean_y) for x, y in points) / spread if spread else 0.0
 
 
-def run_one_queue(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
+def run_one_queue(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
     """Compare an unbounded mailbox, a bounded mailbox and a masterless cluster under overload."""
     cluster, served_per_s = _start_primary(run, "wrong", 0)
     rate = served_per_s * OVERLOAD
-    unbounded = _overload(cluster, rate, lasting_us, run.seed)
+    unbounded = _overload(cluster, rate, duration_us, run.seed)
     cluster, bounded_per_s = _start_primary(run, "right", QUEUE_MAX)
-    bounded = _overload(cluster, bounded_per_s * OVERLOAD, lasting_us, run.seed)
+    bounded = _overload(cluster, bounded_per_s * OVERLOAD, duration_us, run.seed)
     cluster = _start_cluster(run, "right", ArchitectureConfig())
-    sharded = _overload(cluster, rate, lasting_us, run.seed)
+    sharded = _overload(cluster, rate, duration_us, run.seed)
     return PairOutcome(
         wrong=_queue_figures(unbounded),
         right=(
@@ -170,21 +170,21 @@ def _queue_figures(result: OverloadResult) -> tuple[Figure, ...]:
     )
 
 
-def _start_cluster(run: PairRun, way: Way, architecture: ArchitectureConfig) -> PairCluster:
+def _start_cluster(run: PairRun, variant: Variant, architecture: ArchitectureConfig) -> PairCluster:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     config = replace(QUIET, architecture=architecture, observe=observe)
-    cluster = PairCluster(run, way, NODES, config)
+    cluster = PairCluster(run, variant, NODES, config)
     for host in cluster.world.hosts.values():
         host.disk.sync_us = SLOW_DISK_US
     return cluster
 
 
-def _start_primary(run: PairRun, way: Way, queue_max: int) -> tuple[PairCluster, float]:
+def _start_primary(run: PairRun, variant: Variant, queue_max: int) -> tuple[PairCluster, float]:
     """Start a cluster with the `primary` architecture, and measure its throughput. Return the
     cluster and the number of requests that it serves per second.
     """
     founders = tuple(f"n{number}" for number in range(1, NODES + 1))
-    cluster = _start_cluster(run, way, ArchitectureConfig("primary", founders, queue_max))
+    cluster = _start_cluster(run, variant, ArchitectureConfig("primary", founders, queue_max))
     puts = ((_node_for_request(i), PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
     began = cluster.world.now
     cluster.load(puts, at_once=QUEUE_MAX // 2)
@@ -198,13 +198,13 @@ def _node_for_request(number: int) -> str:
     return f"n{number % NODES + 1}"
 
 
-def _overload(cluster: PairCluster, rate: float, lasting_us: int, seed: int) -> OverloadResult:
+def _overload(cluster: PairCluster, rate: float, duration_us: int, seed: int) -> OverloadResult:
     """Send `rate` requests per second without waiting for responses. Return measurements of the
     responses and of the queue length.
     """
     result, world = OverloadResult(), cluster.world
-    began, end = world.now, world.now + lasting_us
-    late_from = began + lasting_us * 2 // 3
+    began, end = world.now, world.now + duration_us
+    late_from = began + duration_us * 2 // 3
     rng = Random(f"{seed}/arrivals")
     open_requests = 0
 
@@ -239,11 +239,11 @@ def _overload(cluster: PairCluster, rate: float, lasting_us: int, seed: int) -> 
 
     world.watchers.append(on_fact)
     arrive()
-    cluster.run(lasting_us)
+    cluster.run(duration_us)
     cluster.wait(lambda: not open_requests, 10 * SECOND, "every request finishes or times out")
     result.took_us.sort()
     cluster.note(
-        f"{result.offered:,} requests in {lasting_us / SECOND:g} s, {rate:,.0f}/s: "
+        f"{result.offered:,} requests in {duration_us / SECOND:g} s, {rate:,.0f}/s: "
         f"{len(result.took_us):,} acknowledged"
     )
     return result
@@ -322,7 +322,7 @@ class PipelineMeasures(Struct):
     """Maximum number of items that waited at the source."""
     pulses: list[FloodSample] = field(default_factory=list[FloodSample])
 
-    def pulse(self, at_us: int) -> None:
+    def record_sample(self, at_us: int) -> None:
         """Record the current state of the pipeline's queues as a new sample. At most one sample is
         recorded per reporting period.
         """
@@ -340,7 +340,7 @@ class PipelineMeasures(Struct):
         return round(slope(self.queue) * SECOND, 1)
 
     @property
-    def ageing(self) -> float:
+    def latency_growth(self) -> float:
         """The rate at which the pipeline's latency grows during the overload. A value of 0.5 means
         that the latency rises by half a second every second.
         """
@@ -370,7 +370,7 @@ class PipelineMeasures(Struct):
         return self.arrived - self.last[2].left - self.refused
 
 
-def flood_series(seed: int, lasting_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
+def flood_series(seed: int, duration_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
     """Overload three pipelines, and return their queue measurements over time for plotting. The
     pipelines use unbounded queues, load shedding and backpressure.
     """
@@ -381,17 +381,17 @@ def flood_series(seed: int, lasting_us: int = LASTING_US) -> tuple[FloodSeries, 
             way,
             OVERLOAD * SERVED_PER_S,
             SERVED_PER_S,
-            tuple(_overload_pipeline(run, way, lasting_us).pulses),
+            tuple(_overload_pipeline(run, way, duration_us).pulses),
         )
         for way in ways
     )
 
 
-def run_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
+def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
     """Compare an unbounded, a load-shedding and a demand-driven pipeline under the same overload."""
-    unbounded = _overload_pipeline(run, "unbounded", lasting_us)
-    shed = _overload_pipeline(run, "shed", lasting_us)
-    demand = _overload_pipeline(run, "demand", lasting_us)
+    unbounded = _overload_pipeline(run, "unbounded", duration_us)
+    shed = _overload_pipeline(run, "shed", duration_us)
+    demand = _overload_pipeline(run, "demand", duration_us)
     excess_per_s = SERVED_PER_S * (OVERLOAD - 1)
     return PairOutcome(
         wrong=_flood_figures(unbounded),
@@ -430,7 +430,7 @@ def run_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
             ),
             check(
                 "unbounded: latency keeps rising during the overload",
-                (unbounded.ageing, ">=", 0.5, "s per s"),
+                (unbounded.latency_growth, ">=", 0.5, "s per s"),
                 of=(len(unbounded.ages), "samples"),
             ),
             check(
@@ -460,7 +460,7 @@ def run_three_queues(run: PairRun, lasting_us: int = LASTING_US) -> PairOutcome:
             ),
             check(
                 "backpressure: excess items wait at the source, which counts them",
-                (demand.waiting, ">=", round(0.9 * excess_per_s * lasting_us / SECOND), "items"),
+                (demand.waiting, ">=", round(0.9 * excess_per_s * duration_us / SECOND), "items"),
                 of=(demand.arrived, "items"),
             ),
             check(
@@ -487,11 +487,11 @@ def _flood_figures(measures: PipelineMeasures) -> tuple[Figure, ...]:
     )
 
 
-def _pipeline_spec(way: FlowWay, lasting_us: int) -> FlowSpec:
+def _pipeline_spec(variant: FlowWay, duration_us: int) -> FlowSpec:
     rate = OVERLOAD * SERVED_PER_S
     return FlowSpec(
         FLOW,
-        way,
+        variant,
         (
             StageSpec("answers", "producer", NodeId("n1"), rate_per_s=rate),
             StageSpec("grade", "relay", NodeId("n2"), cost_us=COST_US),
@@ -499,13 +499,13 @@ def _pipeline_spec(way: FlowWay, lasting_us: int) -> FlowSpec:
         ),
         max_demand=QUEUE_MAX,
         queue_max=QUEUE_MAX,
-        lasting_us=lasting_us,
+        lasting_us=duration_us,
     )
 
 
-def _overload_pipeline(run: PairRun, way: FlowWay, lasting_us: int) -> PipelineMeasures:
+def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> PipelineMeasures:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
-    side = "wrong" if way == "unbounded" else "right"
+    side = "wrong" if variant == "unbounded" else "right"
     cluster = PairCluster(run, side, 3, replace(QUIET, observe=observe))
     world, measures = cluster.world, PipelineMeasures()
     began = world.now
@@ -519,19 +519,19 @@ def _overload_pipeline(run: PairRun, way: FlowWay, lasting_us: int) -> PipelineM
             measures.longest[row.index] = max(measures.longest.get(row.index, 0), row.longest)
             measures.waiting = max(measures.waiting, row.waiting)
             at = world.now - began
-            if row.index == 1 and at <= lasting_us:
+            if row.index == 1 and at <= duration_us:
                 measures.queue.append((at, row.queue))
-            if row.kind == "consumer" and row.p99_us and at <= lasting_us:
+            if row.kind == "consumer" and row.p99_us and at <= duration_us:
                 measures.ages.append((at, row.p99_us))
-        if world.now - began <= lasting_us:
-            measures.pulse(world.now - began)
+        if world.now - began <= duration_us:
+            measures.record_sample(world.now - began)
 
     world.watchers.append(on_fact)
-    cluster.order("n2", FlowCommand(_pipeline_spec(way, lasting_us)))
+    cluster.send_checked("n2", FlowCommand(_pipeline_spec(variant, duration_us)))
     cluster.note(
-        f"{way}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
+        f"{variant}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
     )
-    cluster.run(lasting_us + PULSE_US)
+    cluster.run(duration_us + PULSE_US)
     backlog_note = (
         f", {measures.last[0].waiting:,} waiting at the source" if measures.last[0].waiting else ""
     )

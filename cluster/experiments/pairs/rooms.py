@@ -17,7 +17,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
 )
@@ -70,9 +70,9 @@ class MergeResult(Struct):
     """Total points that were acknowledged to clients on both sides."""
     shown: int
     """Total points that the room reports at the end."""
-    twins: int
+    split_instances: int
     """Number of instances of the room during the partition."""
-    copies: int
+    final_instances: int
     """Number of instances of the room at the end."""
     took_us: int
     """Microseconds from healing the partition until a single instance was serving on its home node.
@@ -105,7 +105,7 @@ def run_random_twin(run: PairRun) -> PairOutcome:
             check(
                 "merging: one instance remains within 5 s of healing",
                 (in_seconds(merging.took_us), "<=", in_seconds(ONE_WITHIN_US), "s"),
-                of=(merging.twins, "instances during the partition"),
+                of=(merging.split_instances, "instances during the partition"),
             ),
             check(
                 "merging: all nodes route requests to the same instance",
@@ -143,9 +143,14 @@ def _merge_figures(result: MergeResult) -> tuple[Figure, ...]:
             code="points-acknowledged",
         ),
         Figure(
-            "instances during the partition", result.twins, "processes", code="copies-during-split"
+            "instances during the partition",
+            result.split_instances,
+            "processes",
+            code="copies-during-split",
         ),
-        Figure("instances after healing", result.copies, "processes", code="copies-after-heal"),
+        Figure(
+            "instances after healing", result.final_instances, "processes", code="copies-after-heal"
+        ),
         Figure(
             "time from healing to a single instance",
             in_seconds(result.took_us),
@@ -155,8 +160,8 @@ def _merge_figures(result: MergeResult) -> tuple[Figure, ...]:
     )
 
 
-def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
-    cluster = PairCluster(run, way, NODES)
+def _run_partition(run: PairRun, variant: Variant, behaviour: str) -> MergeResult:
+    cluster = PairCluster(run, variant, NODES)
     quiz, network = QuizRooms(cluster), cluster.world.network
     quiz.open(ROOM, "checkpoint", behaviour)
     cluster.note(f"{ROOM} starts on {quiz.processes(ROOM)[0][0]}")
@@ -190,7 +195,7 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     cluster.settle()
     cluster.run(SECOND)
     copies = len(quiz.processes(ROOM))
-    readings = [quiz.shown(name, ROOM) for name in cluster.expected]
+    readings = [quiz.reported_score(name, ROOM) for name in cluster.expected]
     final_points = min(points for points, _ in readings)
     cluster.note(
         f"one instance remains on {readings[0][1].node}, with {final_points} points in total"
@@ -198,8 +203,8 @@ def _run_partition(run: PairRun, way: Way, behaviour: str) -> MergeResult:
     return MergeResult(
         acknowledged=acknowledged,
         shown=final_points,
-        twins=instances_during,
-        copies=copies,
+        split_instances=instances_during,
+        final_instances=copies,
         took_us=took_us,
         winners=len({response.token for _, response in readings}),
     )
@@ -246,7 +251,7 @@ SERVING_WITHIN_US: Final = 20 * SECOND
 class DeployResult(Struct):
     ran: int = 0
     """Number of rooms that were running on a node when it was stopped."""
-    handed: int = 0
+    migrated: int = 0
     """Number of rooms that migrated with their state."""
     slowest_us: int = 0
     """Longest time for which a room was unavailable during its migration, in microseconds."""
@@ -275,7 +280,7 @@ def run_kill_deploy(run: PairRun) -> PairOutcome:
             ),
             check(
                 "drain: every room on a stopping node migrates with its state",
-                (drain.ran - drain.handed, "==", 0, "not migrated"),
+                (drain.ran - drain.migrated, "==", 0, "not migrated"),
                 of=(drain.ran, "rooms on stopped nodes"),
             ),
             check(
@@ -305,7 +310,9 @@ def _deploy_figures(result: DeployResult) -> tuple[Figure, ...]:
             code="lost-with-checkpoints",
         ),
         Figure("rooms on stopped nodes", result.ran, "rooms", code="rooms-stopped"),
-        Figure("rooms migrated with their state", result.handed, "rooms", code="rooms-handed-over"),
+        Figure(
+            "rooms migrated with their state", result.migrated, "rooms", code="rooms-handed-over"
+        ),
         Figure(
             "longest downtime during a migration",
             result.slowest_us // MS,
@@ -318,10 +325,10 @@ def _deploy_figures(result: DeployResult) -> tuple[Figure, ...]:
 class _DeployRun:
     """One run of the rolling restart experiment, which either kills or drains the nodes."""
 
-    def __init__(self, run: PairRun, way: Way) -> None:
+    def __init__(self, run: PairRun, variant: Variant) -> None:
         self.result = DeployResult()
         self._stopping = ""
-        self._cluster = cluster = PairCluster(run, way, NODES)
+        self._cluster = cluster = PairCluster(run, variant, NODES)
         cluster.world.watchers.append(self._on_fact)
         self._quiz = QuizRooms(cluster)
         self._rooms = {f"{keep}-{n}": keep for n in range(1, ROOMS_PER_MODE + 1) for keep in KEEPS}
@@ -336,7 +343,7 @@ class _DeployRun:
 
     def _on_fact(self, fact: Fact) -> None:
         if isinstance(fact.payload, RoomMoved) and fact.node == self._stopping:
-            self.result.handed += 1
+            self.result.migrated += 1
             self.result.slowest_us = max(self.result.slowest_us, fact.payload.lost_us)
 
     def _submit_answers(self) -> None:
@@ -377,7 +384,7 @@ class _DeployRun:
         for room, keep in self._rooms.items():
             acknowledged = self._quiz.acknowledged[room]
             result.acknowledged[keep] += acknowledged
-            result.lost[keep] += acknowledged - self._quiz.shown(node, room)[0]
+            result.lost[keep] += acknowledged - self._quiz.reported_score(node, room)[0]
         answers = sum(result.acknowledged.values()) // POINTS
         self._cluster.note(f"{answers} quiz answers were acknowledged in total")
 

@@ -32,7 +32,7 @@ from cluster.experiments.pairs.concurrency import (
     UnguardedRoom,
     yield_now,
 )
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Way, check
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
 
 PLAYERS: Final = 6
 ANSWERS: Final = 8
@@ -71,7 +71,7 @@ class RoomHistory(Struct, frozen=True):
     """The step-by-step history of one room implementation under the workload."""
 
     title: str
-    given: int
+    submitted: int
     """Total points of all submitted answers."""
     answers: int
     reads: int
@@ -88,7 +88,7 @@ class RoomHistory(Struct, frozen=True):
         the sum of the teams' scores can differ, so the lower of the two is used.
         """
         board = self.last.board
-        return max(self.given - board.total, self.given - sum(board.scores))
+        return max(self.submitted - board.total, self.submitted - sum(board.scores))
 
     @property
     def max_buffered(self) -> int:
@@ -101,9 +101,9 @@ class RoomHistory(Struct, frozen=True):
         return max(moment.blocked for moment in self.moments)
 
 
-def run_room(make: Callable[[], RoomVariant], seed: int) -> RoomHistory:
+def run_room(new_room: Callable[[], RoomVariant], seed: int) -> RoomHistory:
     """Run the workload against one room implementation, and return its history."""
-    room, answers = make(), random_answers(seed)
+    room, answers = new_room(), random_answers(seed)
     scheduler = StepScheduler(Random(f"{seed}/steps"))
     for task in room.serve():
         scheduler.spawn(task)
@@ -134,16 +134,16 @@ def run_three_ways(run: PairRun) -> PairOutcome:
     unguarded = run_room(UnguardedRoom, run.seed)
     actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
 
-    def note(way: Way, history: RoomHistory) -> None:
-        summary = f"{history.title}: {history.last.board.total} of {history.given} points, {history.lost} lost"
-        run.note(way, len(history.moments) * STEP_US, summary)
+    def note(variant: Variant, history: RoomHistory) -> None:
+        summary = f"{history.title}: {history.last.board.total} of {history.submitted} points, {history.lost} lost"
+        run.note(variant, len(history.moments) * STEP_US, summary)
 
     note("wrong", unguarded)
     for history in right:
         note("right", history)
     return PairOutcome(
         wrong=(
-            Figure("points lost", unguarded.lost, f"of {unguarded.given}", code="points-lost"),
+            Figure("points lost", unguarded.lost, f"of {unguarded.submitted}", code="points-lost"),
             Figure(
                 "torn reads",
                 unguarded.last.torn,
@@ -155,7 +155,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             Figure(
                 "points lost",
                 max(history.lost for history in right),
-                f"of {unguarded.given}",
+                f"of {unguarded.submitted}",
                 code="points-lost",
             ),
             Figure(
@@ -185,12 +185,12 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             check(
                 "unsynchronized: updates are lost",
                 (unguarded.lost, ">", 0, "points"),
-                of=(unguarded.given, "points awarded"),
+                of=(unguarded.submitted, "points awarded"),
             ),
             check(
                 "actor, channels, transactions: no update is lost",
                 (sum(history.lost for history in right), "==", 0, "points"),
-                of=(sum(history.given for history in right), "points awarded"),
+                of=(sum(history.submitted for history in right), "points awarded"),
             ),
             check(
                 "actor, channels, transactions: every read sees a consistent total",

@@ -35,7 +35,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
     percent,
@@ -167,7 +167,7 @@ class _SplitRun:
     partitions it while clients write, and measures the result.
     """
 
-    def __init__(self, run: PairRun, way: Way, kind: ArchitectureName) -> None:
+    def __init__(self, run: PairRun, variant: Variant, kind: ArchitectureName) -> None:
         founders = tuple(f"n{number}" for number in range(1, NODES + 1))
         architecture = ArchitectureConfig(kind=kind, founders=founders)
         config = replace(QUIET, architecture=architecture)
@@ -177,7 +177,7 @@ class _SplitRun:
         """Masters that committed writes in each term, according to the acknowledgements."""
         self._committed = 0
         self._writing = True
-        self._cluster = cluster = PairCluster(run, way, NODES, config, self._masters.apply_fact)
+        self._cluster = cluster = PairCluster(run, variant, NODES, config, self._masters.apply_fact)
         cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
         cluster.note(f"all nodes follow master {master}")

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from talk.deck.grammar.conditions import parse_predicate
 from talk.deck.grammar.cue_block import ALIAS, BlockContext
-from talk.deck.grammar.tokens import (
-    DeckSource,
-    shown,
-    suggest_keyword,
-)
+from talk.deck.grammar.tokens import DeckSource, quote, suggest_keyword
 from talk.deck.model import (
     DeckClaim,
     When,
@@ -31,7 +27,7 @@ def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None
         return _parse_pair_claim(context, words, line)
     sentence, colon, rest = text.rpartition(": ")
     if not colon or not sentence.strip() or not rest.strip():
-        raise source.error(line, f"invalid claim {shown(text)}; write {CLAIM_FORMS}")
+        raise source.error(line, f"invalid claim {quote(text)}; write {CLAIM_FORMS}")
     tokens = rest.split()
     predicted = tokens[-2:] == ["as", "predicted"]
     when, alias, within, measured = _parse_timing(
@@ -49,7 +45,7 @@ def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> Dec
         )
     if context.pairs is not None and words[1] not in context.pairs:
         hint = suggest_keyword(words[1], sorted(context.pairs))
-        raise context.source.error(line, f"unknown experiment {shown(words[1])}; {hint}")
+        raise context.source.error(line, f"unknown experiment {quote(words[1])}; {hint}")
     return DeckClaim("", None, "at", "end", pair=words[1], line=line)
 
 
@@ -71,7 +67,7 @@ def _parse_timing(
         case _:
             raise source.error(
                 line,
-                f"{shown(' '.join(words))} does not specify when the claim must hold; write "
+                f"{quote(' '.join(words))} does not specify when the claim must hold; write "
                 f"{CLAIM_FORMS}",
             )
 
@@ -85,7 +81,7 @@ def _parse_deadline(source: DeckSource, text: str, line: int) -> int:
 
 def _parse_cue_name(source: DeckSource, text: str, line: int) -> str:
     if not ALIAS.fullmatch(text):
-        raise source.error(line, f"{shown(text)} is not a valid cue name")
+        raise source.error(line, f"{quote(text)} is not a valid cue name")
     return text
 
 

@@ -15,7 +15,7 @@ from talk.deck.grammar.tokens import (
     US,
     DeckSource,
     parse_number,
-    shown,
+    quote,
     suggest_keyword,
 )
 from talk.deck.model import (
@@ -61,7 +61,7 @@ def parse_predicate(
     if parts is None:
         raise source.error(
             line,
-            f"{shown(text)} has no comparison operator (>, >=, <, <= or =); write a condition such as `deaths = 0`",
+            f"{quote(text)} has no comparison operator (>, >=, <, <= or =); write a condition such as `deaths = 0`",
         )
     left, right = parts["left"].split(), parts["right"].strip()
     beam = left[:1] == [BEAM]
@@ -91,7 +91,7 @@ def _parse_relation(source: DeckSource, text: str, line: int) -> Relation:
         if relation == text:
             return relation
     hint = _OPERATOR_SUGGESTIONS.get(text, "one of > >= < <= =")
-    raise source.error(line, f"unknown comparison operator {shown(text)}; write {hint}")
+    raise source.error(line, f"unknown comparison operator {quote(text)}; write {hint}")
 
 
 def _find_measure(
@@ -102,35 +102,36 @@ def _find_measure(
     name, args = words[0], words[1:]
     if measures is None:
         if not _NAME.fullmatch(name):
-            raise source.error(line, f"{shown(name)} is not a valid measure name")
+            raise source.error(line, f"{quote(name)} is not a valid measure name")
         return None
     known = measures.get(name)
     if known is None:
         raise source.error(
-            line, f"unknown measure {shown(name)}; {suggest_keyword(name, measures)}"
+            line, f"unknown measure {quote(name)}; {suggest_keyword(name, measures)}"
         )
     _check_measure_arguments(source, name, args, known, line)
     return known
 
 
 def _check_measure_arguments(
-    source: DeckSource, name: str, args: list[str], known: MeasureSignature, line: int
+    source: DeckSource, name: str, args: list[str], signature: MeasureSignature, line: int
 ) -> None:
-    parameters = list(known.args)
+    parameters = list(signature.args)
     minimum = sum(not arg.startswith("[") for arg in parameters)
     if not minimum <= len(args) <= len(parameters):
         usage = " ".join((name, *parameters))
         raise source.error(
-            line, f"wrong number of arguments in {shown(' '.join((name, *args)))}; write `{usage}`"
+            line,
+            f"wrong number of arguments in {quote(' '.join((name, *args)))}; write `{usage}`",
         )
     for arg, kind in zip(args, parameters, strict=False):
         if "node" in kind.lower() and not node_number(arg):
             raise source.error(
-                line, f"invalid node name {shown(arg)} for `{name}`; use a name such as n4"
+                line, f"invalid node name {quote(arg)} for `{name}`; use a name such as n4"
             )
         if kind == "ROOM" and not room_number(arg):
             raise source.error(
-                line, f"invalid room name {shown(arg)} for `{name}`; use a name such as room-7"
+                line, f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
             )
 
 
@@ -139,14 +140,14 @@ def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> 
         return ALL
     match = _BOUND.fullmatch(text)
     if match is None:
-        actual = shown(text) if text else "nothing"
+        actual = quote(text) if text else "nothing"
         raise source.error(
             line, f"expected a number or `all` after the comparison operator, but found {actual}"
         )
     value, written_unit = parse_number(match["number"]), (match["unit"] or "").strip()
     if value < 0:
         raise source.error(
-            line, f"the bound {shown(text)} is negative; use 0 or more, or `all` for the total"
+            line, f"the bound {quote(text)} is negative; use 0 or more, or `all` for the total"
         )
     if unit is None or not written_unit or _is_same_unit(unit, written_unit):
         # If the measure is unknown, a duration stays in the unit in which it was written.
@@ -158,7 +159,7 @@ def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> 
         return value
     raise source.error(
         line,
-        f"the bound {shown(text)} has the wrong unit, because the value is measured {unit_description}",
+        f"the bound {quote(text)} has the wrong unit, because the value is measured {unit_description}",
     )
 
 

@@ -27,17 +27,17 @@ from talk.deck.grammar.tokens import (
     DeckSource,
     DeckWord,
     parse_number,
-    shown,
+    quote,
     suggest_keyword,
 )
 from talk.deck.limits import MISTAKES_MAX, DeckLimitError
 from talk.deck.model import (
     Act,
+    ClusterSpec,
     Cue,
     DeckError,
     Freeze,
     Hold,
-    Need,
     Say,
     Show,
     Sleep,
@@ -78,9 +78,9 @@ class BlockContext(Struct, frozen=True):
     source: DeckSource
     measures: Measures | None = None
     pairs: frozenset[str] | None = None
-    mistakes: list[DeckError] | None = None
+    errors: list[DeckError] | None = None
     """The errors collected so far, or None if parsing stops at the first error."""
-    more_verbs: Mapping[str, Verb] = {}
+    extra_verbs: Mapping[str, Verb] = {}
     """The actions that cues can use in addition to `VERBS`."""
 
     @contextmanager
@@ -92,24 +92,24 @@ class BlockContext(Struct, frozen=True):
         try:
             yield
         except DeckError as error:
-            if self.mistakes is None:
+            if self.errors is None:
                 raise
-            if len(self.mistakes) >= MISTAKES_MAX:
+            if len(self.errors) >= MISTAKES_MAX:
                 message = f"parsing stopped after {MISTAKES_MAX} errors; fix those first"
                 raise DeckLimitError(message, error.line) from None
-            self.mistakes.append(error)
+            self.errors.append(error)
 
     @property
     def error_count(self) -> int:
         """The number of errors collected so far."""
-        return len(self.mistakes or ())
+        return len(self.errors or ())
 
 
 class CueBlock(Struct, frozen=True):
     """The contents of one `cue` block."""
 
     cue: Cue | None
-    need: Need | None
+    need: ClusterSpec | None
 
 
 def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) -> CueBlock:
@@ -128,11 +128,13 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
         return CueBlock(None, None)
     if not entries:
         raise source.error(line, "this cue block is empty; add a step or remove the block")
-    need: Need | None = None
-    if _is_need(entries[0][2]):
+    need: ClusterSpec | None = None
+    if _is_cluster_spec(entries[0][2]):
         line_number, text, _ = entries.pop(0)
         with context.collect_errors():
-            need = _parse_need(source, source.tokenize_unquoted(text, line_number)[1:], line_number)
+            need = _parse_cluster_spec(
+                source, source.tokenize_unquoted(text, line_number)[1:], line_number
+            )
         if not entries:
             return CueBlock(None, need)
     trigger, alias = Trigger(), ""
@@ -154,7 +156,7 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
 # --- cluster requirements and triggers -------------------------------------------------------------
 
 
-def _is_need(words: list[DeckWord]) -> bool:
+def _is_cluster_spec(words: list[DeckWord]) -> bool:
     """Return whether a line of a `cue` block declares the cluster that the slide requires.
 
     `start` and `start nodes=5` are such declarations. `start n4` isn't, because it is an action
@@ -164,7 +166,7 @@ def _is_need(words: list[DeckWord]) -> bool:
     return words[0] == DeckWord("start") and all("=" in word or word == "fresh" for word in rest)
 
 
-def _parse_need(source: DeckSource, words: list[str], line: int) -> Need:
+def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> ClusterSpec:
     fields: dict[str, str] = {}
     fresh = False
     for word in words:
@@ -173,13 +175,13 @@ def _parse_need(source: DeckSource, words: list[str], line: int) -> Need:
             fresh = True
         elif key not in ("nodes", "architecture", "rooms", "answers"):
             hint = suggest_keyword(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
-            raise source.error(line, f"unknown start option {shown(word)}; {hint}")
+            raise source.error(line, f"unknown start option {quote(word)}; {hint}")
         elif key in fields:
             raise source.error(line, f"{key} is given twice")
         else:
             fields[key] = value
-    base = Need()
-    return Need(
+    base = ClusterSpec()
+    return ClusterSpec(
         nodes=_parse_integer(
             source, fields.get("nodes", str(base.nodes)), 1, NODES_MAX, "nodes", line
         ),
@@ -200,7 +202,7 @@ def _parse_architecture(source: DeckSource, text: str, line: int) -> Architectur
         if name == text:
             return name
     hint = suggest_keyword(text, ARCHITECTURES)
-    raise source.error(line, f"unknown architecture {shown(text)}; {hint}")
+    raise source.error(line, f"unknown architecture {quote(text)}; {hint}")
 
 
 def _parse_integer(
@@ -208,7 +210,8 @@ def _parse_integer(
 ) -> int:
     if not re.fullmatch(r"[0-9]{1,9}", text) or not minimum <= int(text) <= maximum:
         raise source.error(
-            line, f"{label} must be a whole number from {minimum} to {maximum}, not {shown(text)}"
+            line,
+            f"{label} must be a whole number from {minimum} to {maximum}, not {quote(text)}",
         )
     return int(text)
 
@@ -217,7 +220,7 @@ def _parse_rate(source: DeckSource, text: str, line: int) -> float:
     if not re.fullmatch(NUMBER, text) or parse_number(text) > RATE_MAX:
         raise source.error(
             line,
-            f"the `answers` option must be a rate per second from 0 to {RATE_MAX:g}, not {shown(text)}",
+            f"the `answers` option must be a rate per second from 0 to {RATE_MAX:g}, not {quote(text)}",
         )
     return parse_number(text)
 
@@ -228,7 +231,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         alias, words = words[-1], words[:-2]
         if not ALIAS.fullmatch(alias) or alias == END:
             raise source.error(
-                line, f"invalid cue name {shown(alias)}; use a lowercase word other than `end`"
+                line, f"invalid cue name {quote(alias)}; use a lowercase word other than `end`"
             )
     if words[0] == "on":
         words = words[1:]
@@ -247,7 +250,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         case _:
             raise source.error(
                 line,
-                f"invalid trigger {shown(' '.join(words) or 'on')}; write `on enter`, `on "
+                f"invalid trigger {quote(' '.join(words) or 'on')}; write `on enter`, `on "
                 "key`, `after 2s` or `at PREDICATE`, optionally followed by `as NAME`",
             )
 
@@ -257,7 +260,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
 
 def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:
     source, first = context.source, words[0].text
-    if _is_need(words):
+    if _is_cluster_spec(words):
         raise source.error(line, "the `start` line must be the first line of the slide's first cue")
     if first == "say":
         return Say(_parse_caption(source, words[1:], line), line)
@@ -288,20 +291,20 @@ def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: i
 
 def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     source, name, args = context.source, words[0], words[1:]
-    verb = VERBS.get(name) or context.more_verbs.get(name)
+    verb = VERBS.get(name) or context.extra_verbs.get(name)
     if verb is None:
         raise source.error(line, _unknown_step_message(name))
-    if not verb.least <= len(args) <= verb.most:
-        usage = f"`{name} {verb.takes}`" if verb.takes else f"`{name}` without arguments"
+    if not verb.args_min <= len(args) <= verb.args_max:
+        usage = f"`{name} {verb.synopsis}`" if verb.synopsis else f"`{name}` without arguments"
         raise source.error(
-            line, f"wrong number of arguments in {shown(' '.join(words))}; write {usage}"
+            line, f"wrong number of arguments in {quote(' '.join(words))}; write {usage}"
         )
     if name == BEAM:
         _check_beam_action(source, args, line)
-    for arg, kind in zip(args, verb.takes.split(), strict=False):
+    for arg, kind in zip(args, verb.synopsis.split(), strict=False):
         _check_argument(context, name, arg, kind.strip("[]"), line)
     if len(set(args)) < len(args):
-        raise source.error(line, f"{name} takes two different nodes, not {shown(' '.join(args))}")
+        raise source.error(line, f"{name} takes two different nodes, not {quote(' '.join(args))}")
     return Act(name, tuple(args), line)
 
 
@@ -310,20 +313,20 @@ def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
     known = BEAM_ACTS.get(act)
     if known is None:
         raise source.error(
-            line, f"unknown BEAM action {shown(act)}; {suggest_keyword(act, BEAM_ACTS)}"
+            line, f"unknown BEAM action {quote(act)}; {suggest_keyword(act, BEAM_ACTS)}"
         )
     if len(targets) != min(1, len(known)) or not set(targets) <= set(known):
         usage = f"`{BEAM} {act}` without arguments" if not known else f"`{BEAM} {act} {known[0]}`"
         hint = f" (valid arguments are {known[0]} to {known[-1]})" if known else ""
         raise source.error(
-            line, f"invalid arguments in {shown(' '.join(args))}; write {usage}{hint}"
+            line, f"invalid arguments in {quote(' '.join(args))}; write {usage}{hint}"
         )
 
 
 def _unknown_step_message(name: str) -> str:
     if name in ("on", "after", "at"):
         return "a cue can have only one trigger; open another ```cue block for this one"
-    return f"unknown step {shown(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
+    return f"unknown step {quote(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
 
 
 def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
@@ -331,26 +334,27 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
     match kind:
         case "NODE":
             if arg != MASTER and not node_number(arg):
-                message = f"{name} takes a node, as in n4, or `{MASTER}`, not {shown(arg)}"
+                message = f"{name} takes a node, as in n4, or `{MASTER}`, not {quote(arg)}"
                 raise source.error(line, message)
         case "NODE,NODE":
             nodes = arg.split(",")
             if not all(node_number(node) for node in nodes) or len(set(nodes)) < len(nodes):
                 raise source.error(
                     line,
-                    f"invalid node list {shown(arg)} for `{name}`; use comma-separated names such as n1,n2",
+                    f"invalid node list {quote(arg)} for `{name}`; use comma-separated names such as n1,n2",
                 )
         case "COUNT":
             _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
         case "ROOM":
             if not room_number(arg):
                 raise source.error(
-                    line, f"invalid room name {shown(arg)} for `{name}`; use a name such as room-7"
+                    line,
+                    f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7",
                 )
         case "PAIR":
             if context.pairs is not None and arg not in context.pairs:
                 hint = suggest_keyword(arg, sorted(context.pairs))
-                raise source.error(line, f"unknown experiment {shown(arg)}; {hint}")
+                raise source.error(line, f"unknown experiment {quote(arg)}; {hint}")
         case _:
             _check_value_argument(source, name, arg, kind, line)
 
@@ -361,19 +365,20 @@ def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, li
             if parse_loss_percent(arg) < 0:
                 raise source.error(
                     line,
-                    f"invalid packet loss {shown(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`",
+                    f"invalid packet loss {quote(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`",
                 )
         case "KEEP":
             if arg not in KEEPS:
                 raise source.error(
-                    line, f"{name}: unknown keep mode {shown(arg)}; {suggest_keyword(arg, KEEPS)}"
+                    line,
+                    f"{name}: unknown keep mode {quote(arg)}; {suggest_keyword(arg, KEEPS)}",
                 )
         case "TIME":
             if parse_delay_ms(arg) < 0:
                 maximum = f"{DELAY_MS_MAX // 1_000}s"
                 raise source.error(
                     line,
-                    f"invalid delay {shown(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`",
+                    f"invalid delay {quote(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`",
                 )
         case _:
             pass

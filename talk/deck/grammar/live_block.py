@@ -5,16 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from talk.deck.grammar.tokens import (
-    NUMBER,
-    DeckSource,
-    shown,
-    suggest_keyword,
-)
-from talk.deck.model import (
-    Live,
-    Place,
-)
+from talk.deck.grammar.tokens import NUMBER, DeckSource, quote, suggest_keyword
+from talk.deck.model import Diagram, Place
 from talk.deck.vocabulary import (
     AUDIT,
     BAR_OPTIONS,
@@ -35,7 +27,7 @@ BAR_VALUE: Final = re.compile(rf"({NUMBER})(\S*)")
 
 def parse_live(
     source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None
-) -> Live:
+) -> Diagram:
     """Parse the name and arguments of a live diagram, such as `ring` or `pair two-masters`.
 
     `pairs` contains the valid experiment names. If `pairs` is None, any name is accepted.
@@ -45,7 +37,7 @@ def parse_live(
     kind = LIVES.get(words[0])
     if kind is None:
         raise source.error(
-            line, f"unknown diagram {shown(words[0])}; {suggest_keyword(words[0], LIVES)}"
+            line, f"unknown diagram {quote(words[0])}; {suggest_keyword(words[0], LIVES)}"
         )
     subjects = [word for word in words[1:] if "=" not in word]
     options: dict[str, str] = {}
@@ -54,7 +46,7 @@ def parse_live(
             match = _OPTION.fullmatch(word)
             if match is None:
                 raise source.error(
-                    line, f"an option must have the form key=value, not {shown(word)}"
+                    line, f"an option must have the form key=value, not {quote(word)}"
                 )
             if match[1] in options:
                 raise source.error(line, f"{match[1]} is given twice")
@@ -63,35 +55,36 @@ def parse_live(
     subject = _parse_subject(source, kind, subjects, line)
     if kind.name == "pair" and pairs is not None and subject not in pairs:
         raise source.error(
-            line, f"unknown experiment {shown(subject)}; {suggest_keyword(subject, pairs)}"
+            line, f"unknown experiment {quote(subject)}; {suggest_keyword(subject, pairs)}"
         )
     if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
         hint = suggest_keyword(subject, BEAM_PICTURES)
-        raise source.error(line, f"unknown BEAM diagram {shown(subject)}; {hint}")
+        raise source.error(line, f"unknown BEAM diagram {quote(subject)}; {hint}")
     if kind.name == "overlay" and subject and subject not in OVERLAYS:
         raise source.error(
-            line, f"unknown overlay wave {shown(subject)}; {suggest_keyword(subject, OVERLAYS)}"
+            line,
+            f"unknown overlay wave {quote(subject)}; {suggest_keyword(subject, OVERLAYS)}",
         )
     if kind.name == "phone" and subject not in ("", AUDIT):
         raise source.error(
-            line, f"unexpected argument {shown(subject)}; write `phone` or `phone {AUDIT}`"
+            line, f"unexpected argument {quote(subject)}; write `phone` or `phone {AUDIT}`"
         )
-    live = Live(kind.name, subject, options, place, line)
+    live = Diagram(kind.name, subject, options, place, line)
     _check_diagram_options(source, live, line)
     return live
 
 
-def _check_diagram_options(source: DeckSource, live: Live, line: int) -> None:
-    if live.kind == "architecture" and live.subject and live.subject not in STOPS:
+def _check_diagram_options(source: DeckSource, diagram: Diagram, line: int) -> None:
+    if diagram.kind == "architecture" and diagram.subject and diagram.subject not in STOPS:
         raise source.error(
             line,
-            f"unknown architecture {shown(live.subject)}; {suggest_keyword(live.subject, STOPS)}",
+            f"unknown architecture {quote(diagram.subject)}; {suggest_keyword(diagram.subject, STOPS)}",
         )
-    if live.kind == "bars":
-        _check_bars(source, live.options, line)
-    elif (companion := live.options.get("with")) is not None and companion not in COMPANIONS:
+    if diagram.kind == "bars":
+        _check_bars(source, diagram.options, line)
+    elif (companion := diagram.options.get("with")) is not None and companion not in COMPANIONS:
         hint = suggest_keyword(companion, COMPANIONS)
-        raise source.error(line, f"unknown `with` diagram {shown(companion)}; {hint}")
+        raise source.error(line, f"unknown `with` diagram {quote(companion)}; {hint}")
 
 
 def _check_bars(source: DeckSource, options: dict[str, str], line: int) -> None:
@@ -99,7 +92,8 @@ def _check_bars(source: DeckSource, options: dict[str, str], line: int) -> None:
     for label, value in bars.items():
         if not BAR_VALUE.fullmatch(value):
             raise source.error(
-                line, f"the bar {shown(label)} needs a number, as in 83%, not {shown(value)}"
+                line,
+                f"the bar {quote(label)} needs a number, as in 83%, not {quote(value)}",
             )
     if bars and "source" not in options:
         raise source.error(line, "bars with figures need a source, as in `source=load_test`")
@@ -108,14 +102,14 @@ def _check_bars(source: DeckSource, options: dict[str, str], line: int) -> None:
 
 
 def _parse_subject(source: DeckSource, kind: PictureKind, subjects: list[str], line: int) -> str:
-    parameters = kind.takes.split()
+    parameters = kind.synopsis.split()
     if len(subjects) > len(parameters):
         usage = " ".join((kind.name, *parameters))
         raise source.error(
-            line, f"unexpected argument {shown(subjects[len(parameters)])}; write `{usage}`"
+            line, f"unexpected argument {quote(subjects[len(parameters)])}; write `{usage}`"
         )
     if not subjects and parameters and not parameters[0].startswith("["):
-        raise source.error(line, f"missing argument; write `{kind.name} {kind.takes}`")
+        raise source.error(line, f"missing argument; write `{kind.name} {kind.synopsis}`")
     return subjects[0] if subjects else ""
 
 
@@ -124,5 +118,5 @@ def _parse_placement(source: DeckSource, text: str, line: int) -> Place:
         if place == text:
             return place
     raise source.error(
-        line, f"the `place` option must be one of {', '.join(PLACES)}, not {shown(text)}"
+        line, f"the `place` option must be one of {', '.join(PLACES)}, not {quote(text)}"
     )

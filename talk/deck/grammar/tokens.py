@@ -55,9 +55,9 @@ class DeckSource:
         """
         self.warnings.append(DeckWarning(self.path, max(1, line), replace_controls(message)))
 
-    def error(self, line: int, sentence: str) -> DeckError:
+    def error(self, line: int, message: str) -> DeckError:
         """Return a `DeckError` for a line of this file. Lines are counted from 1."""
-        return DeckError(self.path, max(1, line), sentence)
+        return DeckError(self.path, max(1, line), message)
 
     def tokenize(self, text: str, line: int) -> list[DeckWord]:
         """Split a line into tokens and drop its comment. Raise `DeckError` for an unclosed quote."""
@@ -81,25 +81,25 @@ class DeckSource:
         quoted = next((word for word in tokens if word.quoted), None)
         if quoted is not None:
             raise self.error(
-                line, f"quotes are not allowed here; write {shown(quoted.text)} without quotes"
+                line, f"quotes are not allowed here; write {quote(quoted.text)} without quotes"
             )
         return [word.text for word in tokens]
 
-    def duration(self, text: str, line: int, what: str) -> int:
-        """Parse a duration such as `3s`, `250ms` or `1.5min` into microseconds. `what` names the
+    def duration(self, text: str, line: int, label: str) -> int:
+        """Parse a duration such as `3s`, `250ms` or `1.5min` into microseconds. `label` names the
         value in errors.
         """
         match = _DURATION.fullmatch(text)
         if match is None:
             hint = f"{text}s" if re.fullmatch(NUMBER, text) else "3s, 500ms or 2min"
             raise self.error(
-                line, f"invalid duration {shown(text)}: {what} needs a unit, as in {hint}"
+                line, f"invalid duration {quote(text)}: {label} needs a unit, as in {hint}"
             )
         us = parse_number(match[1]) * US[match[2]]
         if (
             us > _DURATION_MAX_S * US["s"]
         ):  # This also catches a number that overflowed to infinity.
-            raise self.error(line, f"{what} is longer than a day: {shown(text)}")
+            raise self.error(line, f"{label} is longer than a day: {quote(text)}")
         return round(us)
 
 
@@ -108,7 +108,7 @@ def parse_number(text: str) -> float:
     return float(text.replace(",", ""))
 
 
-def shown(text: str) -> str:
+def quote(text: str) -> str:
     """Quote and truncate deck text for use in an error message."""
     text = " ".join(text.split())
     return f"“{text if len(text) <= _QUOTED_CHARS_MAX else text[: _QUOTED_CHARS_MAX - 1] + '…'}”"

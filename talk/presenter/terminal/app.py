@@ -53,7 +53,7 @@ class PresenterApp(App[int]):
 
     def __init__(
         self,
-        line: PresenterConnection,
+        connection: PresenterConnection,
         appearance: AppearanceOptions,
         environ: Mapping[str, str] = os.environ,
     ) -> None:
@@ -61,7 +61,7 @@ class PresenterApp(App[int]):
         self.appearance = initial_appearance(appearance, environ)
         self.exit_reason = ""
         """The error that made the view exit, or an empty string."""
-        self._connection = line
+        self._connection = connection
         self._canvas = FrameView(self.appearance)
         self._programme: Programme | None = None
         self._moment: PresenterMoment | None = None
@@ -99,17 +99,17 @@ class PresenterApp(App[int]):
 
     # --- keys ------------------------------------------------------------------------------------
 
-    def action_ask(self, do: PresenterCommand) -> None:
+    def action_ask(self, command: PresenterCommand) -> None:
         """Send a key press to the stage, unless a slide number is being typed."""
         if self._typed is None:
-            self._send_key(do)
+            self._send_key(command)
 
     def action_type(self) -> None:
         self._typed = ""
         self.show()
 
-    def action_scroll(self, by: int) -> None:
-        self._scroll = max(0, self._scroll + by)
+    def action_scroll(self, rows: int) -> None:
+        self._scroll = max(0, self._scroll + rows)
         self.show()
 
     def action_leave(self) -> None:
@@ -161,7 +161,7 @@ class PresenterApp(App[int]):
             time=strftime("%H:%M:%S", localtime()),
             scroll=self._scroll,
             typed=self._typed,
-            broken=self._disconnect_reason,
+            disconnect_reason=self._disconnect_reason,
             glyphs=self.appearance.glyphs,
         )
         return paint(self._programme, self._moment, state, width, height)

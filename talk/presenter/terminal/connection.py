@@ -40,18 +40,18 @@ class PresenterConnection:
     new token and rejects the old one, which stops the retries.
     """
 
-    def __init__(self, socket: str) -> None:
-        self.address = socket
+    def __init__(self, url: str) -> None:
+        self.address = url
         self.refused = ""
         """The reason for a permanent connection failure, or an empty string."""
         self._socket: ClientWebSocketResponse | None = None
 
     async def run(
-        self, on_message: Callable[[StageMessage], None], on_broken: Callable[[str], None]
+        self, on_message: Callable[[StageMessage], None], on_disconnect: Callable[[str], None]
     ) -> None:
         """Receive messages until the stage rejects the connection or the task is cancelled.
 
-        `on_message` is called with each message, and `on_broken` with the reason for each
+        `on_message` is called with each message, and `on_disconnect` with the reason for each
         disconnection.
         """
         attempts = 0
@@ -64,7 +64,7 @@ class PresenterConnection:
                         self._socket = socket
                         attempts = 0
                         await _listen(socket, on_message)
-                        on_broken("the stage closed the connection")
+                        on_disconnect("the stage closed the connection")
                 except WSServerHandshakeError as error:
                     if error.status == 403:
                         self.refused = TOKEN_REJECTED
@@ -74,23 +74,23 @@ class PresenterConnection:
                             f"the server at this address is not a talk stage (HTTP {error.status})"
                         )
                         return
-                    on_broken("the stage has too many presenter views")
+                    on_disconnect("the stage has too many presenter views")
                 except UNDECODABLE:
                     self.refused = "the server at this address is not a talk stage of this version"
                     return
                 except (ClientError, OSError) as error:
-                    on_broken(f"cannot reach the stage{_error_suffix(error)}")
+                    on_disconnect(f"cannot reach the stage{_error_suffix(error)}")
                 finally:
                     self._socket = None
                 await asyncio.sleep(RETRY_S[min(attempts, len(RETRY_S) - 1)])
                 attempts += 1
 
-    async def send_key(self, do: PresenterCommand, slide: int = 0) -> bool:
+    async def send_key(self, command: PresenterCommand, slide: int = 0) -> bool:
         """Send a key press to the stage. Return False if there is no connection."""
         if self._socket is None or self._socket.closed:
             return False
         try:
-            await self._socket.send_str(msgspec.json.encode(PresenterKey(do, slide)).decode())
+            await self._socket.send_str(msgspec.json.encode(PresenterKey(command, slide)).decode())
         except ConnectionError:
             return False
         return True

@@ -28,9 +28,9 @@ def paint(
     programme: Programme, moment: PresenterMoment, state: TerminalState, width: int, height: int
 ) -> Frame:
     page = PresenterPainter(programme, moment, state, width, height)
-    page.head()
+    page.draw_header()
     if width < SMALL[0] or height < SMALL[1]:
-        page.space(height - 1)
+        page.draw_status_line(height - 1)
     elif width >= WIDE[0] and height >= WIDE[1]:
         _paint_wide(page)
     else:
@@ -46,45 +46,51 @@ the cues receive twice as many, because the speaker can't see them in full on th
 """
 
 
-def _paint_wide(page: PresenterPainter) -> None:
+def _paint_wide(painter: PresenterPainter) -> None:
     """Draw the two-column layout. The notes get a full column, so that the speaker doesn't have to
     scroll.
     """
-    frame, moment = page.frame, page.moment
+    frame, moment = painter.frame, painter.moment
     width, height = frame.width, frame.height
     left, middle = 3, width * 55 // 100
     column, side = middle - left - 3, width - middle - 4
-    ways = -(-len(moment.ways) // 2)
+    ways = -(-len(moment.fallbacks) // 2)
     bottom = height - 8 - ways  # Reserve rows for the cluster, shortcuts, overview and footer.
-    page.rule(1)
+    painter.draw_rule(1)
     frame.text(1, 2, "NOTES", "muted")
-    page.lines(left, 3, bottom, page.notes(column), more=", ↓ scrolls" if not page.ascii else "")
+    painter.draw_lines(
+        left,
+        3,
+        bottom,
+        painter.note_rows(column),
+        overflow_label=", ↓ scrolls" if not painter.ascii else "",
+    )
     placeholder: list[Runs] = [[("none on this slide", "muted")]]
     step = f", step {moment.step} of {moment.steps}" if moment.steps else ""
     next_slide = ""
-    if moment.following is not None:
-        next_slide = f", {moment.following.position or moment.following.number}"
-    claims = page.claims(side) or placeholder
-    words, following = page.words(side), page.following(side)
+    if moment.next_slide is not None:
+        next_slide = f", {moment.next_slide.position or moment.next_slide.number}"
+    claims = painter.claim_rows(side) or placeholder
+    words, following = painter.slide_rows(side), painter.next_slide_rows(side)
     wanted = (len(claims), max(1, len(moment.cues)), len(words), len(following))
     rows = _allocate_rows(wanted, bottom - 2 - 2 * len(wanted) + 1)
-    cues = page.cues(side, rows[1]) or placeholder
+    cues = painter.cue_rows(side, rows[1]) or placeholder
     heads = ("CLAIMS ON THIS SLIDE", "CUES", f"ON STAGE NOW{step}", f"NEXT{next_slide}")
     y = 2
     for head, lines, available in zip(heads, (claims, cues, words, following), rows, strict=True):
         frame.text(middle, y, head, "muted")
-        y = page.lines(middle + 2, y + 1, y + 1 + available, lines) + 1
-    page.rule(bottom)
-    _paint_cluster_status(page, bottom + 1)
-    for index, way in enumerate(moment.ways):
+        y = painter.draw_lines(middle + 2, y + 1, y + 1 + available, lines) + 1
+    painter.draw_rule(bottom)
+    _paint_cluster_status(painter, bottom + 1)
+    for index, way in enumerate(moment.fallbacks):
         x, y = (left, middle)[index % 2], bottom + 2 + index // 2
-        frame.text(x, y, way.key, "key" if way.can else "faint")
+        frame.text(x, y, way.key, "key" if way.available else "faint")
         available = (middle - 2 if x == left else width - 1) - x - 3
-        frame.text(x + 3, y, clipped(way.text, available), "" if way.can else "faint")
-    page.strip(height - 6)
-    page.pace(height - 4)
-    page.space(height - 2)
-    page.foot()
+        frame.text(x + 3, y, clipped(way.text, available), "" if way.available else "faint")
+    painter.draw_overview(height - 6)
+    painter.draw_pace(height - 4)
+    painter.draw_status_line(height - 2)
+    painter.draw_footer()
 
 
 def _allocate_rows(wanted: Sequence[int], available: int) -> list[int]:
@@ -99,11 +105,11 @@ def _allocate_rows(wanted: Sequence[int], available: int) -> list[int]:
     return rows
 
 
-def _paint_narrow(page: PresenterPainter) -> None:
-    frame, moment = page.frame, page.moment
+def _paint_narrow(painter: PresenterPainter) -> None:
+    frame, moment = painter.frame, painter.moment
     width, height = frame.width, frame.height
-    claims = page.claims(width - 5, usual=False)
-    notes = page.notes(width - 6)
+    claims = painter.claim_rows(width - 5, show_timings=False)
+    notes = painter.note_rows(width - 6)
     short = height < 20
     below = 2 if short else 5  # Reserve rows for the next slide, pace, status line and footer.
     available = height - 3 - below
@@ -113,17 +119,19 @@ def _paint_narrow(page: PresenterPainter) -> None:
     )
     claims_at = height - below - shown - 1
     cues_at = claims_at - cues - 1
-    page.lines(3, 1, cues_at, notes, more=", ↓ scrolls" if not page.ascii else "")
-    page.rule(cues_at)
+    painter.draw_lines(
+        3, 1, cues_at, notes, overflow_label=", ↓ scrolls" if not painter.ascii else ""
+    )
+    painter.draw_rule(cues_at)
     placeholder: list[Runs] = [[("no cues on this slide", "muted")]]
-    page.lines(3, cues_at + 1, claims_at, page.cues(width - 5, cues) or placeholder)
-    page.rule(claims_at)
-    page.lines(3, claims_at + 1, height - below, claims)
+    painter.draw_lines(3, cues_at + 1, claims_at, painter.cue_rows(width - 5, cues) or placeholder)
+    painter.draw_rule(claims_at)
+    painter.draw_lines(3, claims_at + 1, height - below, claims)
     if short:
-        page.space(height - 2)
-        page.foot()
+        painter.draw_status_line(height - 2)
+        painter.draw_footer()
         return
-    next_slide = moment.following
+    next_slide = moment.next_slide
     if next_slide is not None:
         live = f" (live: {next_slide.live})" if next_slide.live else ""
         after = frame.text(
@@ -132,17 +140,17 @@ def _paint_narrow(page: PresenterPainter) -> None:
         frame.text(after, height - 5, clipped(next_slide.title + live, width - after - 2))
     if moment.states:
         frame.right(width - 2, height - 5, ", ".join(moment.states), "suspect")
-    page.pace(height - 4)
-    page.space(height - 2)
-    page.foot()
+    painter.draw_pace(height - 4)
+    painter.draw_status_line(height - 2)
+    painter.draw_footer()
 
 
-def _paint_cluster_status(page: PresenterPainter, y: int) -> None:
-    moment = page.moment
-    x = page.frame.text(1, y, "CLUSTER", "muted") + 3
+def _paint_cluster_status(painter: PresenterPainter, y: int) -> None:
+    moment = painter.moment
+    x = painter.frame.text(1, y, "CLUSTER", "muted") + 3
     label = ", ".join(filter(None, (moment.cluster, moment.machine)))
-    x = page.frame.text(x, y, clipped(label, page.frame.width - x - 1)) + 3
-    available = page.frame.width - x - 1
+    x = painter.frame.text(x, y, clipped(label, painter.frame.width - x - 1)) + 3
+    available = painter.frame.width - x - 1
     if moment.verdict and available > 24:
         role = {"good": "good", "warn": "warn", "bad": "bad"}.get(moment.tone, "muted")
-        page.frame.text(x, y, clipped(moment.verdict, available), role)
+        painter.frame.text(x, y, clipped(moment.verdict, available), role)

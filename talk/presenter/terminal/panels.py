@@ -31,17 +31,17 @@ LATE_S: Final = 120
 """Seconds behind schedule above which the delay is displayed as an error instead of a warning."""
 
 
-def describe_pace(clock: TalkClocks, *, long: bool) -> tuple[str, str]:
+def describe_pace(clock: TalkClocks, *, verbose: bool) -> tuple[str, str]:
     """Return the text and style role that show how far the talk is ahead of or behind schedule."""
-    against: Against = clock.against
+    against: Against = clock.baseline
     if not against:
         return "", ""
-    baseline = f" the {against}" if long else ""
+    baseline = f" the {against}" if verbose else ""
     if clock.behind_s > 0:
         role = "bad" if clock.behind_s > LATE_S else "warn"
         return f"{elapsed(clock.behind_s)} behind{baseline}", role
     if clock.behind_s < 0:
-        return f"{elapsed(-clock.behind_s)} ahead{' of' + baseline if long else ''}", "good"
+        return f"{elapsed(-clock.behind_s)} ahead{' of' + baseline if verbose else ''}", "good"
     return f"on {against}" if against == "plan" else "as rehearsed", "good"
 
 
@@ -56,26 +56,26 @@ def card_label(card: SlideCard) -> str:
     return f"?{card.label}" if card.kind == "question" else card.label
 
 
-def visible_range(cells: Sequence[int], here: int, room: int) -> tuple[int, int]:
-    """Choose the items of a horizontal list that fit in `room` columns, around the item at index
-    `here`.
+def visible_range(cells: Sequence[int], current: int, width: int) -> tuple[int, int]:
+    """Choose the items of a horizontal list that fit in `width` columns, around the item at index
+    `current`.
 
     `cells` contains each item's width. Return the start index and the exclusive end index.
     """
-    first, last, used = here, here + 1, cells[here]
+    first, last, used = current, current + 1, cells[current]
     while True:
         grown = False
-        if last < len(cells) and used + cells[last] <= room:
+        if last < len(cells) and used + cells[last] <= width:
             used, last, grown = used + cells[last], last + 1, True
-        if first and used + cells[first - 1] <= room:
+        if first and used + cells[first - 1] <= width:
             used, first, grown = used + cells[first - 1], first - 1, True
         if not grown:
             return first, last
 
 
-def clipped(text: str, room: int) -> str:
-    """Truncate text to `room` cells, ending it with an ellipsis if it was shortened."""
-    return fit(text, room) if room > 1 or text_width(text) <= room else ""
+def clipped(text: str, width: int) -> str:
+    """Truncate text to `width` cells, ending it with an ellipsis if it was shortened."""
+    return fit(text, width) if width > 1 or text_width(text) <= width else ""
 
 
 WIDE: Final = (100, 30)
@@ -129,7 +129,7 @@ class TerminalState(Struct, frozen=True):
     """Number of lines by which the notes are scrolled."""
     typed: str | None = None
     """The digits typed at the go-to-slide prompt, or None if the prompt is closed."""
-    broken: str = ""
+    disconnect_reason: str = ""
     """The reason for the disconnection, or an empty string while connected."""
     glyphs: GlyphSet = "braille"
 
@@ -151,10 +151,12 @@ class PresenterPainter:
 
     # --- sections --------------------------------------------------------------------------------
 
-    def rule(self, y: int) -> None:
+    def draw_rule(self, y: int) -> None:
         self.frame.text(1, y, ("-" if self.ascii else "─") * (self.frame.width - 2), "rule")
 
-    def lines(self, x: int, y: int, end: int, lines: Sequence[Runs], *, more: str = "") -> int:
+    def draw_lines(
+        self, x: int, y: int, end: int, lines: Sequence[Runs], *, overflow_label: str = ""
+    ) -> int:
         """Draw lines from row `y` up to row `end`, and return the next free row. If some lines
         don't fit, the last row shows how many were omitted.
         """
@@ -162,7 +164,7 @@ class PresenterPainter:
         shown = list(lines[:available])
         if len(lines) > available > 0:
             left = len(lines) - available + 1
-            shown[-1] = [(f"… {left} more{more}", "muted")]
+            shown[-1] = [(f"… {left} more{overflow_label}", "muted")]
         for line in shown:
             column = x
             for text, role in line:
@@ -173,7 +175,7 @@ class PresenterPainter:
             y += 1
         return y
 
-    def head(self) -> None:
+    def draw_header(self) -> None:
         moment, width = self.moment, self.frame.width
         clock = moment.clocks
         wide = width >= WIDE[0]
@@ -189,7 +191,7 @@ class PresenterPainter:
                 parts.append((label, "" if left >= 0 else "bad"))
         else:
             parts.append(("the timer starts at slide 2", "muted"))
-        text, role = describe_pace(clock, long=wide)
+        text, role = describe_pace(clock, verbose=wide)
         if text:
             parts.append((text, role))
         x = width - 1 - sum(len(text) for text, _ in parts) - 3 * (len(parts) - 1)
@@ -201,7 +203,7 @@ class PresenterPainter:
         for text, role in parts:
             x = self.frame.text(x, 0, text, role) + 3
 
-    def notes(self, width: int) -> list[Runs]:
+    def note_rows(self, width: int) -> list[Runs]:
         if not self.moment.notes:
             return [[("no notes for this slide", "muted")]]
         rows: list[Runs] = []
@@ -211,7 +213,7 @@ class PresenterPainter:
             rows += wrap_note(paragraph, width)
         return rows[min(self.state.scroll, max(0, len(rows) - 1)) :]
 
-    def cues(self, width: int, rows: int) -> list[Runs]:
+    def cue_rows(self, width: int, rows: int) -> list[Runs]:
         cues = self.moment.cues
         current = next(
             (n for n, line in enumerate(cues) if line.state in ("now", "late", "next")), 0
@@ -230,24 +232,24 @@ class PresenterPainter:
         role = CUE_ROLES[line.state]
         when = elapsed(int(line.at_s)) if line.at_s >= 0 else line.state
         when = when if line.at_s >= 0 or line.state in ("next", "then") else ""
-        label = clipped(line.said, width // 2)
+        label = clipped(line.detail, width // 2)
         available = width - 9 - len(label) - (2 if label else 0)
         text = clipped(line.text, available)
         lead = "" if line.state in ("done", "next") else role
         pad = " " * max(1, width - 9 - len(text) - len(label))
         return [(f"{mark} ", role), (f"{when:<7}", "muted"), (text + pad, lead), (label, role)]
 
-    def claims(self, width: int, *, usual: bool = True) -> list[Runs]:
+    def claim_rows(self, width: int, *, show_timings: bool = True) -> list[Runs]:
         """Return rows of text that list the slide's claims and their measured values.
 
-        If `usual` is set, also show how long each claim took to become true in rehearsals.
+        If `show_timings` is set, also show how long each claim took to become true in rehearsals.
         """
         rows: list[Runs] = []
         for claim in self.moment.claims:
-            rows += self._claim_rows(claim, width, usual=usual)
+            rows += self._claim_rows(claim, width, show_timings=show_timings)
         return rows
 
-    def _claim_rows(self, claim: ClaimLine, width: int, *, usual: bool) -> list[Runs]:
+    def _claim_rows(self, claim: ClaimLine, width: int, *, show_timings: bool) -> list[Runs]:
         mark = (ASCII_MARKS if self.ascii else MARKS)[claim.state]
         role = ROLES[claim.state]
         available = width - 2
@@ -259,7 +261,7 @@ class PresenterPainter:
                 [(f"{mark} ", role), (clipped(claim.text, available), "")],
                 [("  " + clipped(claim.found, available).rjust(available), role)],
             ]
-        if usual and claim.usual_s:
+        if show_timings and claim.usual_s:
             durations = " ".join(f"{seconds:.2f}" for seconds in claim.usual_s)
             rows.append(
                 [
@@ -271,7 +273,7 @@ class PresenterPainter:
             )
         return rows
 
-    def words(self, width: int) -> list[Runs]:
+    def slide_rows(self, width: int) -> list[Runs]:
         """Return the rows for the slide's text, including text that isn't revealed yet."""
         rows: list[Runs] = []
         for slide_line in self.moment.words:
@@ -287,8 +289,8 @@ class PresenterPainter:
             )
         return rows
 
-    def following(self, width: int) -> list[Runs]:
-        next_slide = self.moment.following
+    def next_slide_rows(self, width: int) -> list[Runs]:
+        next_slide = self.moment.next_slide
         if next_slide is None:
             return [[("this is the last slide", "muted")]]
         rows: list[Runs] = [[(clipped(next_slide.title or "(no title)", width), "title")]]
@@ -300,7 +302,7 @@ class PresenterPainter:
             rows += [[(line, "muted")] for line in wrap(text, width)]
         return rows
 
-    def space(self, y: int) -> None:
+    def draw_status_line(self, y: int) -> None:
         """Draw the status line. It normally explains what the space bar will do, but a prompt or a
         notice takes priority.
         """
@@ -308,13 +310,13 @@ class PresenterPainter:
         label, role = f"space: {moment.space}", "accent"
         if self.state.typed is not None:
             label, role = f"go to slide {self.state.typed}_   enter confirms, esc cancels", "title"
-        elif self.state.broken:
-            label, role = f"not connected: {self.state.broken}; retrying", "bad"
+        elif self.state.disconnect_reason:
+            label, role = f"not connected: {self.state.disconnect_reason}; retrying", "bad"
         elif moment.preparing or moment.notice:
             label, role = moment.preparing or moment.notice, "suspect"
         self.frame.text(1, y, clipped(label, width - 2), role)
 
-    def strip(self, y: int) -> None:
+    def draw_overview(self, y: int) -> None:
         """Draw the slide overview with the minutes for each slide, centered on the current slide."""
         cards = [card for card in self.programme.cards if card.kind != "still"]
         here = next((n for n, card in enumerate(cards) if card.number == self.moment.number), 0)
@@ -344,13 +346,13 @@ class PresenterPainter:
         if last < len(cards):
             self.frame.text(x, y, "…", "muted")
 
-    def pace(self, y: int) -> None:
+    def draw_pace(self, y: int) -> None:
         clock = self.moment.clocks
         if not clock.total_s:
             return
         width = min(self.frame.width - 24, 60)
         for row, (name, share, end) in enumerate(
-            (("plan", clock.due, elapsed(clock.total_s)), ("you", clock.here, ""))
+            (("plan", clock.time_share, elapsed(clock.total_s)), ("you", clock.plan_share, ""))
         ):
             self.frame.text(1, y + row, name, "muted")
             at = round(share * (width - 1))
@@ -360,15 +362,15 @@ class PresenterPainter:
             self.frame.text(10, y + row, line * full, "rule")
             self.frame.text(10 + at, y + row, dot, "accent")
             self.frame.text(12 + width, y + row, end, "muted")
-        text, role = describe_pace(clock, long=False)
+        text, role = describe_pace(clock, verbose=False)
         self.frame.text(12 + width, y + 1, text, role)
 
-    def foot(self) -> None:
+    def draw_footer(self) -> None:
         y, width = self.frame.height - 1, self.frame.width
         views = "view" if self.moment.viewers == 1 else "views"
         connected = " connected" if width >= WIDE[0] else ""
         views = f"{self.moment.viewers} {views}{connected}"
-        label = "not connected" if self.state.broken else views
+        label = "not connected" if self.state.disconnect_reason else views
         x = 1
         for key, description in KEYS:
             if x + len(key) + len(description) + 4 > width - len(label):
@@ -376,4 +378,4 @@ class PresenterPainter:
             name = {"←": "left", "↑↓": "up/down"}.get(key, key) if self.ascii else key
             x = self.frame.text(x, y, name, "key")
             x = self.frame.text(x + 1, y, description, "muted") + 2
-        self.frame.right(width - 1, y, label, "bad" if self.state.broken else "muted")
+        self.frame.right(width - 1, y, label, "bad" if self.state.disconnect_reason else "muted")

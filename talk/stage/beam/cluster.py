@@ -47,7 +47,7 @@ Timed = tuple[int, str]
 """An output line with its time, as (microseconds since the command, line)."""
 
 
-class BeamTape:
+class BeamRecording:
     """A recording of a session with the Erlang (BEAM) nodes. It stores the output of every command
     that was run.
     """
@@ -86,18 +86,24 @@ class BeamCluster:
     """A cluster of three Erlang (BEAM) nodes that either run for real or are replayed from a
     recording.
 
-    Real nodes run if `live` is set and Elixir is installed. If `paced` is set, the cluster uses
+    Real nodes run if `use_real_nodes` is set and Elixir is installed. With `real_time`, the cluster uses
     wall-clock time. Otherwise, its clock advances only in `pass_time`.
     """
 
-    def __init__(self, *, live: bool = True, paced: bool = True, tape: Path = RECORDED) -> None:
-        self.live = live and is_elixir_installed()
+    def __init__(
+        self,
+        *,
+        use_real_nodes: bool = True,
+        real_time: bool = True,
+        recording_path: Path = RECORDED,
+    ) -> None:
+        self.live = use_real_nodes and is_elixir_installed()
         self.view = ClusterView()
         self.error_message = ""
         """The reason why the nodes are unavailable or the recording is used instead."""
-        self._paced = paced
-        self._tape = tape
-        self._recording: BeamTape | None = None
+        self._paced = real_time
+        self._tape = recording_path
+        self._recording: BeamRecording | None = None
         self._invocation_counts: dict[str, int] = {}
         self._now = 0
         self._reader = BeamReader()
@@ -123,14 +129,14 @@ class BeamCluster:
     def now(self) -> int:
         return time_ns() // 1_000 if self._paced else self._now
 
-    def pass_time(self, us: int) -> None:
+    def pass_time(self, duration_us: int) -> None:
         """Advance the virtual clock. This has no effect when wall-clock time is used."""
-        self._now += us
+        self._now += duration_us
 
     @property
     def result(self) -> BeamResult:
         recorded = self._recording.made if self._recording is not None else ""
-        return replace(self._reader.result, recorded=recorded, trouble=self.error_message)
+        return replace(self._reader.result, recorded=recorded, error=self.error_message)
 
     @property
     def last(self) -> str:
@@ -204,7 +210,7 @@ class BeamCluster:
         """
         if self._recording is None:
             try:
-                self._recording = BeamTape(read_file(self._tape, TAPE_BYTES_MAX).decode())
+                self._recording = BeamRecording(read_file(self._tape, TAPE_BYTES_MAX).decode())
             except (OSError, ValueError) as error:
                 raise BeamError(f"{self._tape.name}: {error}") from None
         time = self._invocation_counts.get(command, 0)
@@ -271,14 +277,14 @@ class BeamCluster:
                 raise BeamError(f"the BEAM nodes {response}")
             return command
 
-    async def _send_command(self, nodes: BeamNodes, words: tuple[str, ...]) -> str:
+    async def _send_command(self, nodes: BeamNodes, command: tuple[str, ...]) -> str:
         """Send a command and return the controller's response. Raise `BeamError` on timeout."""
         self._response = asyncio.get_running_loop().create_future()
-        nodes.send_command(words)
+        nodes.send_command(command)
         try:
             return await self._await_with_timeout(DONE_WITHIN_S, self._response)
         except TimeoutError:
-            raise BeamError(f"the BEAM command “{' '.join(words)}” timed out") from None
+            raise BeamError(f"the BEAM command “{' '.join(command)}” timed out") from None
 
     async def _wait_for_replay(self, lines: list[Timed]) -> None:
         """Wait as long as a command took when it was recorded.

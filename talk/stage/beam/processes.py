@@ -32,8 +32,8 @@ class BeamNodes:
     The nodes exit when that subprocess or the current process exits.
     """
 
-    def __init__(self, hear: Callable[[str], None]) -> None:
-        self._on_line = hear
+    def __init__(self, on_output: Callable[[str], None]) -> None:
+        self._on_line = on_output
         self._process: Process | None = None
         self._cleanup: CleanupProcess | None = None
         self._pids: list[int] = []
@@ -77,10 +77,10 @@ class BeamNodes:
                 self._on_line(line)
         self._on_line(ENDED)
 
-    def send_command(self, words: Iterable[str]) -> None:
+    def send_command(self, command: Iterable[str]) -> None:
         assert self._process is not None
         assert self._process.stdin is not None
-        self._process.stdin.write((" ".join(words) + "\n").encode())
+        self._process.stdin.write((" ".join(command) + "\n").encode())
 
     async def end(self) -> None:
         """Kill the controller and its nodes by process ID, and remove their temporary files."""

@@ -54,21 +54,21 @@ class BeamReader:
         """Whether any node has been killed or is paused."""
         return bool(self._faults)
 
-    def on_command(self, words: tuple[str, ...], at: int) -> list[Fact]:
-        """Record that a command is sent at time `at`, and return the resulting facts."""
-        if words[0] == "begin":
+    def on_command(self, command: tuple[str, ...], at_us: int) -> list[Fact]:
+        """Record that a command is sent at time `at_us`, and return the resulting facts."""
+        if command[0] == "begin":
             self._count_summaries.clear()
-        if words[0] == "resume":
-            self._faults.pop(NodeId(words[1]), None)
-        if words[0] not in (*SILENCING, "resume"):
+        if command[0] == "resume":
+            self._faults.pop(NodeId(command[1]), None)
+        if command[0] not in (*SILENCING, "resume"):
             return []
-        name = NodeId(words[1])
-        state: ProcessState = SILENCING.get(words[0], "running")
-        if words[0] in SILENCING:
-            self._faults[name], self._fault_times[name] = words[0], at
-        return [self._fact(LAB, at, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))]
+        name = NodeId(command[1])
+        state: ProcessState = SILENCING.get(command[0], "running")
+        if command[0] in SILENCING:
+            self._faults[name], self._fault_times[name] = command[0], at_us
+        return [self._fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))]
 
-    def on_line(self, line: str, at: int) -> list[Fact]:
+    def on_line(self, line: str, at_us: int) -> list[Fact]:
         """Parse one line of the nodes' output, and return the resulting facts."""
         keyword, *rest = line.split()
         match keyword, rest:
@@ -76,57 +76,57 @@ class BeamReader:
                 self.result = replace(self.result, state="ready", release=release, tick_s=int(tick))
             case "sees", [name, *others]:
                 self._links[NodeId(name)] = ConnectedNodes(frozenset(map(NodeId, others)))
-                return self._poll_membership(at)
+                return self._poll_membership(at_us)
             case "runs", [name, *rooms]:
-                return self._on_rooms_listed(NodeId(name), frozenset(rooms), at)
+                return self._on_rooms_listed(NodeId(name), frozenset(rooms), at_us)
             case "back", [room, us]:
-                return self._on_room_restarted(room, int(us), at)
+                return self._on_room_restarted(room, int(us), at_us)
             case "counted", [room, given, left]:
                 self._count_summaries[room] = f"{room} kept {left} of {given}"
                 self.last = f"in Elixir: {', '.join(self._count_summaries.values())}"
-                return [self._fact(LAB, at, RoomCounted(room, "", int(given), int(left)))]
+                return [self._fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
             case _:
                 pass
         return []
 
-    def poll(self, at: int) -> list[Fact]:
-        """Return the events that are due at time `at` even though the nodes printed nothing.
+    def poll(self, at_us: int) -> list[Fact]:
+        """Return the events that are due at time `at_us` even though the nodes printed nothing.
 
         These are periodic membership reports, and reports of crashed rooms that didn't restart in
         time.
         """
-        facts = self._poll_membership(at) if at - self._polled_at >= POLL_INTERVAL_US else []
+        facts = self._poll_membership(at_us) if at_us - self._polled_at >= POLL_INTERVAL_US else []
         for (name, room), since in list(self._crashed_at.items()):
-            if at - since >= RESTART_TIMEOUT_US:
+            if at_us - since >= RESTART_TIMEOUT_US:
                 del self._crashed_at[name, room]
-                facts.append(self._exited(name, room, "failed", at))
+                facts.append(self._exited(name, room, "failed", at_us))
         return facts
 
     # --- membership ------------------------------------------------------------------------------
 
-    def _poll_membership(self, at: int) -> list[Fact]:
-        self._polled_at = at
+    def _poll_membership(self, at_us: int) -> list[Fact]:
+        self._polled_at = at_us
         running = {name: seen for name, seen in self._links.items() if name not in self._faults}
-        opinions = self._mesh.opinions(running, at / 1e6)
+        opinions = self._mesh.opinions(running, at_us / 1e6)
         rows = {
             name: PolledNode(name, opinions[name], engine=f"Erlang/OTP {self.result.release}")
             for name in running
         }
         silent = {name: f"fault injected: {fault}" for name, fault in self._faults.items()}
         for name, fault in self._faults.items():
-            self._update_down_notice(name, fault, running, at)
+            self._update_down_notice(name, fault, running, at_us)
         engine_info = EngineInfo("Erlang", POLL_INTERVAL_US, (), suspects=False)
-        return self._differ.diff(Poll(at, POLL_INTERVAL_US, rows, silent, engine_info))
+        return self._differ.diff(Poll(at_us, POLL_INTERVAL_US, rows, silent, engine_info))
 
     def _update_down_notice(
-        self, name: NodeId, fault: str, running: dict[NodeId, ConnectedNodes], at: int
+        self, name: NodeId, fault: str, running: dict[NodeId, ConnectedNodes], at_us: int
     ) -> None:
         """Update the measured time that the other nodes take to detect a killed or paused node."""
         before = self.result.kill if fault == "kill" else self.result.stop
-        if before is not None and before.known and before.gone == name:
+        if before is not None and before.known and before.down_node == name:
             return
         known = not any(name in seen.nodes for seen in running.values())
-        after_s = (at - self._fault_times[name]) / 1e6
+        after_s = (at_us - self._fault_times[name]) / 1e6
         notice = DownNotice(name, tuple(sorted(running)), after_s, known)
         if fault == "kill":
             self.result = replace(self.result, state="killed", kill=notice)
@@ -136,7 +136,7 @@ class BeamReader:
 
     # --- rooms -----------------------------------------------------------------------------------
 
-    def _on_rooms_listed(self, name: NodeId, rooms: frozenset[str], at: int) -> list[Fact]:
+    def _on_rooms_listed(self, name: NodeId, rooms: frozenset[str], at_us: int) -> list[Fact]:
         before = self._rooms_by_node.get(name, frozenset())
         self._rooms_by_node[name] = rooms
         elsewhere = {
@@ -148,45 +148,50 @@ class BeamReader:
         facts: list[Fact] = []
         for room in sorted(before - rooms):
             if room in elsewhere:
-                facts.append(self._exited(name, room, "lost", at))
+                facts.append(self._exited(name, room, "lost", at_us))
             else:
-                self._crashed_at[name, room] = at
-                facts.append(self._exited(name, room, "crashed", at))
+                self._crashed_at[name, room] = at_us
+                facts.append(self._exited(name, room, "crashed", at_us))
         for room in sorted(rooms - before):
             crashed = self._crashed_at.pop((name, room), None) is not None
             facts.append(
-                self._room_started_fact(name, room, "crashed" if crashed else "opened", 0, at)
+                self._room_started_fact(name, room, "crashed" if crashed else "opened", 0, at_us)
             )
         return facts
 
-    def _on_room_restarted(self, room: str, us: int, at: int) -> list[Fact]:
+    def _on_room_restarted(self, room: str, duration_us: int, at_us: int) -> list[Fact]:
         name = next(
             (n for n, node_rooms in self._rooms_by_node.items() if room in node_rooms), None
         )
         name = next((n for n, missing in self._crashed_at if missing == room), name)
-        self.last = f"{room} crashed in Elixir too, and was back after {us / 1000:.1f} ms"
+        self.last = f"{room} crashed in Elixir too, and was back after {duration_us / 1000:.1f} ms"
         if name is None:
             return []
         gone = self._crashed_at.pop((name, room), None) is not None
         self._rooms_by_node[name] |= {room}
         return [
-            *([] if gone else [self._exited(name, room, "crashed", at)]),
-            self._room_started_fact(name, room, "crashed", us, at),
+            *([] if gone else [self._exited(name, room, "crashed", at_us)]),
+            self._room_started_fact(name, room, "crashed", duration_us, at_us),
         ]
 
     def _room_started_fact(
-        self, name: NodeId, room: str, reason: Literal["crashed", "opened"], us: int, at: int
+        self,
+        name: NodeId,
+        room: str,
+        reason: Literal["crashed", "opened"],
+        duration_us: int,
+        at_us: int,
     ) -> Fact:
         self._token += 1
         token = Token(self._token, name, 1)
-        return self._fact(name, at, RoomStarted(room, "quiz", token, reason, 0, us))
+        return self._fact(name, at_us, RoomStarted(room, "quiz", token, reason, 0, duration_us))
 
     def _exited(
-        self, name: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at: int
+        self, name: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at_us: int
     ) -> Fact:
-        return self._fact(name, at, RoomExited(room, Token(self._token, name, 1), reason))
+        return self._fact(name, at_us, RoomExited(room, Token(self._token, name, 1), reason))
 
-    def _fact(self, node: NodeId, at: int, payload: Payload) -> Fact:
-        fact = self._differ.logged(LoggedFact(at, node, payload, "polled"))
+    def _fact(self, node: NodeId, at_us: int, payload: Payload) -> Fact:
+        fact = self._differ.logged(LoggedFact(at_us, node, payload, "polled"))
         assert fact is not None, "the differ can discard only suspicion facts"
         return replace(fact, node=node)  # Restore the launcher's name, which the differ sanitized.

@@ -35,7 +35,7 @@ RECORDED_COMMANDS: Final = (  # verbatim
 
 
 async def record() -> None:
-    """Run the commands on real nodes, and print their output in the `BeamTape` format."""
+    """Run the commands on real nodes, and print their output in the `BeamRecording` format."""
     began = time_ns()
 
     def hear(line: str) -> None:

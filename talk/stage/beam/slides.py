@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Final
 
-from talk.deck.model import Deck, Slide, is_in_main_sequence, pictures_of, slide_actions
+from talk.deck.model import Deck, Slide, diagrams_of, is_in_main_sequence, slide_actions
 from talk.deck.vocabulary import BEAM
 from talk.pictures.beam import STARTING, STARTING_TEXT
 from talk.stage.beam.cluster import BeamCluster, BeamError
@@ -34,8 +34,8 @@ class BeamStage:
     diagram.
     """
 
-    def __init__(self, deck: Deck, *, live: bool, paced: bool) -> None:
-        self.cluster = BeamCluster(live=live, paced=paced)
+    def __init__(self, deck: Deck, *, use_real_nodes: bool, real_time: bool) -> None:
+        self.cluster = BeamCluster(use_real_nodes=use_real_nodes, real_time=real_time)
         self.is_restarting = False
         """Whether the next slide is being restarted, so that its comparison must run again."""
         self._compared = False
@@ -50,7 +50,7 @@ class BeamStage:
         self._comparing = [_shows_comparison(slide) for slide in deck.slides]
         shows = zip(self._acting, self._comparing, deck.slides, strict=True)
         self._used = [
-            a or w or any(s.kind == BEAM for s in pictures_of(slide)) for a, w, slide in shows
+            a or w or any(s.kind == BEAM for s in diagrams_of(slide)) for a, w, slide in shows
         ]
         main_indexes = (
             place for place, slide in enumerate(deck.slides) if is_in_main_sequence(slide)
@@ -58,19 +58,19 @@ class BeamStage:
         self._last = max((place for place in main_indexes if self._comparing[place]), default=-1)
         self._place = current
 
-    def enter(self, place: int) -> None:
-        """Prepare the BEAM nodes for the slide at index `place`."""
-        is_restart, self.is_restarting, self._place = self.is_restarting, False, place
-        if self._comparing[place] and not self._acting[place]:
+    def enter(self, slide_index: int) -> None:
+        """Prepare the BEAM nodes for the slide at index `slide_index`."""
+        is_restart, self.is_restarting, self._place = self.is_restarting, False, slide_index
+        if self._comparing[slide_index] and not self._acting[slide_index]:
             if not self._compared or is_restart:
                 self._compared = True
                 self._enqueue(self._compare)
-            if place == self._last:
+            if slide_index == self._last:
                 self._enqueue(self._end)
-        elif self._acting[place]:
+        elif self._acting[slide_index]:
             self._compared = False
             self._enqueue(self.cluster.ready)
-        elif any(self._used[place : place + 1 + AHEAD]):
+        elif any(self._used[slide_index : slide_index + 1 + AHEAD]):
             self.cluster.begin()
 
     @property
@@ -89,10 +89,10 @@ class BeamStage:
             text = f"real Erlang node frozen: {result.stop.after_s:.0f} s, {still}"
         return f"{text} (recorded)" if text and result.recorded else text
 
-    async def perform(self, words: tuple[str, ...]) -> None:
+    async def perform(self, command: tuple[str, ...]) -> None:
         """Run a command after the nodes are prepared for the slide. Raise `BeamError` on failure."""
         await self.settled()
-        await self.cluster.perform(words)
+        await self.cluster.perform(command)
 
     async def settled(self) -> None:
         """Wait until the nodes are prepared for the current slide."""
@@ -135,4 +135,4 @@ class BeamStage:
 
 
 def _shows_comparison(slide: Slide) -> bool:
-    return any(live.kind == BEAM and not live.subject for live in pictures_of(slide))
+    return any(live.kind == BEAM and not live.subject for live in diagrams_of(slide))

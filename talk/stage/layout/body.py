@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from talk.deck.model import Block, Live
-from talk.pictures.big_font import large
+from talk.deck.model import Block, Diagram
+from talk.pictures.big_font import render_large_text
 from talk.pictures.slide import CLUSTER_INDEPENDENT, message_frame, paste_frame, render_diagram
 from talk.stage.layout.lines import (
     Line,
@@ -106,12 +106,12 @@ def _paint_text_only(frame: Frame, stage: StageScene, box: Box) -> None:
     """
     results = _joined(lay_out_caption(stage, box.width), lay_out_claims(stage, box.width))
     available = box.height - (len(results) + 1 if results else 0)
-    widest = 1 if stage.slide.middle or box.height < 24 else AIR_MAX
+    widest = 1 if stage.slide.centred or box.height < 24 else AIR_MAX
     layouts = (_text(stage, box.width, spacing) for spacing in range(widest, 0, -1))
     lines = next((lines for lines in layouts if len(lines) + 2 <= available), None)
     lines = (lines or _text(stage, box.width))[: max(0, available)]
     heading = (
-        _heading(frame, stage, box.width, available - len(lines)) if stage.slide.middle else []
+        _heading(frame, stage, box.width, available - len(lines)) if stage.slide.centred else []
     )
     _draw_in_middle(frame, _joined(heading, lines, results), box)
 
@@ -120,7 +120,7 @@ def _heading(frame: Frame, stage: StageScene, width: int, height: int) -> list[L
     """Lay out the title of a centred slide. The deck's title slide uses block letters if they fit."""
     slide = stage.slide
     subtitle = centred(wrap([[(slide.subtitle, "")]], width, Ink("accent", bold=True)), width)
-    may_enlarge = slide.number == 1 and stage.lettered and stage.scene.glyphs != "ascii"
+    may_enlarge = slide.number == 1 and stage.block_letters and stage.scene.glyphs != "ascii"
     title = _block_title(slide.title, width, height - len(subtitle) - 2) if may_enlarge else []
     if title:
         frame.add_large_text(slide.title)
@@ -144,25 +144,25 @@ def _block_title(title: str, width: int, height: int) -> list[Line]:
             for part in (words[:start], words[end:])
         )
         plain_rows = sum(len(lines) + 1 for lines in (opening, closing) if lines)
-        rows = large(" ".join(words[start:end]), width, height - plain_rows)
+        rows = render_large_text(" ".join(words[start:end]), width, height - plain_rows)
         if rows is not None:
             letters = [[Span(row, Ink("title"))] for row in rows]
             return centred(_joined(opening, letters, closing), width)
     return []
 
 
-def _is_beside(stage: StageScene, live: Live, box: Box) -> bool:
-    if live.place != "right" or "with" in live.options:
+def _is_beside(stage: StageScene, diagram: Diagram, box: Box) -> bool:
+    if diagram.place != "right" or "with" in diagram.options:
         return False
     if any(block.kind in ("code", "table") or block.column for block in stage.blocks):
         return False
-    if live.kind in ROUND_DIAGRAMS:
+    if diagram.kind in ROUND_DIAGRAMS:
         return box.width >= ROUND_BESIDE_MIN
     return box.width >= BESIDE_MIN and len(_text(stage, box.width)) >= LONG_TEXT_ROWS
 
 
-def _paint_beside(frame: Frame, stage: StageScene, live: Live, box: Box) -> None:
-    picture_width = 2 * box.height + 8 if live.kind in ROUND_DIAGRAMS else box.width * 3 // 5
+def _paint_beside(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
+    picture_width = 2 * box.height + 8 if diagram.kind in ROUND_DIAGRAMS else box.width * 3 // 5
     left, right = box.split_left(max(TEXT_MIN + 2, box.width - picture_width))
     left = left.inset(max(0, left.width - TEXT_MAX) // 2, 0)
     width = left.width - 2
@@ -173,43 +173,45 @@ def _paint_beside(frame: Frame, stage: StageScene, live: Live, box: Box) -> None
     text = lay_out_blocks(_main_blocks(stage), stage.step, width, centre=False)
     text = text[: max(0, box.height - len(results) - 1)]
     _draw_in_middle(frame, _joined(text, results, gap=2 if box.height >= 24 else 1), left)
-    _paint_diagram(frame, stage, live, right)
+    _paint_diagram(frame, stage, diagram, right)
 
 
-def _paint_stacked(frame: Frame, stage: StageScene, live: Live, box: Box) -> None:
+def _paint_stacked(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
     """Draw the text at the top, the diagram in the middle, and the results at the bottom."""
-    text = _text(stage, box.width) if live.place != "whole" else []
+    text = _text(stage, box.width) if diagram.place != "whole" else []
     text = text[: max(0, box.height - PICTURE_MIN)]
     caption = lay_out_caption(stage, box.width)
     results = [*caption, *lay_out_claims(stage, box.width)]
     if box.height - len(text) - len(results) < PICTURE_MIN:
         results = [*caption, *lay_out_claims(stage, box.width, limit=3)]
     rows = box.height - len(text) - len(results)
-    spare_rows = rows - _comfortable_rows(live, rows)
+    spare_rows = rows - _comfortable_rows(diagram, rows)
     below = 1 if results and spare_rows >= 1 else 0
     above = 1 if text and spare_rows - below >= 1 else 0
-    rows = max(0, min(rows - above - below, ROWS_MAX.get(live.kind, rows)))
+    rows = max(0, min(rows - above - below, ROWS_MAX.get(diagram.kind, rows)))
     spare_rows = box.height - len(text) - above - rows - below - len(results)
     y = draw_lines(frame, text, box.x, box.y + max(0, spare_rows) // 2, box.bottom) + above
-    _paint_diagram(frame, stage, live, Box(box.x, y, box.width, rows))
+    _paint_diagram(frame, stage, diagram, Box(box.x, y, box.width, rows))
     draw_lines(frame, results, box.x, y + rows + below, box.bottom)
 
 
-def _comfortable_rows(live: Live, available: int) -> int:
+def _comfortable_rows(diagram: Diagram, available: int) -> int:
     """Return the number of rows to reserve for a diagram. Only rows beyond this number can be used
     as blank space between the diagram and the text.
     """
-    if "rooms" in (live.kind, live.subject):
+    if "rooms" in (diagram.kind, diagram.subject):
         return LARGE_TILES_ROWS if available >= LARGE_TILES_ROWS else PICTURE_MIN + 4
-    return min(PICTURE_ROOMY, ROWS_MAX.get(live.kind, PICTURE_ROOMY))
+    return min(PICTURE_ROOMY, ROWS_MAX.get(diagram.kind, PICTURE_ROOMY))
 
 
-def _paint_diagram(frame: Frame, stage: StageScene, live: Live, box: Box) -> None:
+def _paint_diagram(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
     """Draw the slide's diagram, or a progress message while its cluster is being prepared."""
-    if stage.making and live.kind not in CLUSTER_INDEPENDENT:
-        diagram = message_frame(f"{stage.preparing}…", box.width, box.height)
+    if stage.slow_start and diagram.kind not in CLUSTER_INDEPENDENT:
+        picture = message_frame(f"{stage.preparing}…", box.width, box.height)
     else:
         playing = replace(stage.playing, parts=stage.parts, part=stage.part, bars=claim_bars(stage))
-        claimed = any(judgement.claim.pair for judgement in stage.judgements)
-        diagram = render_diagram(live, stage.scene, playing, box.width, box.height, claimed=claimed)
-    paste_frame(frame, diagram, box.x, box.y)
+        claimed = any(judgement.claim.pair for judgement in stage.results)
+        picture = render_diagram(
+            diagram, stage.scene, playing, box.width, box.height, hide_failures=claimed
+        )
+    paste_frame(frame, picture, box.x, box.y)

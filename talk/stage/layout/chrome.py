@@ -57,8 +57,8 @@ def paint_footer(frame: Frame, stage: StageScene) -> None:
     y, right = frame.height - 1, frame.width - LEFT
     rule = Box(LEFT, y - 1, right - LEFT, 1)
     frame.text(rule.x, rule.y, "─" * rule.width, "rule")
-    if stage.beside:
-        note = f" {fit(stage.beside, rule.width - 4)} "
+    if stage.beam_status:
+        note = f" {fit(stage.beam_status, rule.width - 4)} "
         paint_centred(frame, rule, rule.y, note, "gossip", bold=True)
     position = f"{slide_position(stage.slide, stage.total)}   {elapsed(stage.elapsed_s)}"
     frame.right(right, y, position, "muted")
@@ -94,7 +94,7 @@ def _progress(stage: StageScene, width: int) -> str:
     """
     is_ascii = stage.scene.glyphs == "ascii"
     if not stage.parts:
-        return f"{'>' if is_ascii else '▶'} next: {stage.following}" if stage.following else ""
+        return f"{'>' if is_ascii else '▶'} next: {stage.next_title}" if stage.next_title else ""
     reached, ahead, link = "*o-" if is_ascii else "●○─"
     dots = link.join(reached if n < stage.part else ahead for n in range(len(stage.parts)))
     labelled = f"{dots}  {stage.parts[stage.part - 1]}" if stage.part else dots

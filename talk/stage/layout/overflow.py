@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from cluster.config import SECOND
-from talk.deck.lint import Complaint
-from talk.deck.model import Block, Live, Say, Slide, line_text, pictures_of
-from talk.stage.claims import Judgement
+from talk.deck.lint import LintWarning
+from talk.deck.model import Block, Diagram, Say, Slide, diagrams_of, line_text
+from talk.stage.claims import ClaimResult
 from talk.stage.layout.code import CONTINUATION, HIGHLIGHT_MARK
 from talk.stage.layout.results import listed_claims
 from talk.stage.layout.scene import StageScene
@@ -40,7 +40,7 @@ OverflowPart = tuple[int, str, list[str]]
 
 def find_overflow(
     slide: Slide, parts: tuple[str, ...], paint: Callable[[StageScene, int, int], Frame]
-) -> Iterator[Complaint]:
+) -> Iterator[LintWarning]:
     """Yield a warning for any content of a slide that is cut off when `paint` draws the slide.
     `parts` has the names of the deck's sections.
     """
@@ -52,37 +52,37 @@ def find_overflow(
                 message = f"{problem} at {width}x{height}"
                 if (line, message) not in seen:
                     seen.add((line, message))
-                    yield Complaint(line, message, "overflow", slide.path)
+                    yield LintWarning(line, message, "overflow", slide.path)
 
 
-def _combinations(slide: Slide) -> Iterator[tuple[Live | None, Say | None]]:
+def _combinations(slide: Slide) -> Iterator[tuple[Diagram | None, Say | None]]:
     """Yield every combination of a slide's diagrams and captions, including combinations that never
     occur during the talk.
     """
     captions = [step for cue in slide.cues for step in cue.steps if isinstance(step, Say)]
-    no_diagram = (None,) if slide.alternates_code or not slide.lives else ()
-    for live in (*no_diagram, *pictures_of(slide)):
+    no_diagram = (None,) if slide.alternates_code or not slide.diagrams else ()
+    for live in (*no_diagram, *diagrams_of(slide)):
         for caption in captions or (None,):
             yield live, caption
 
 
 def _revealed_scene(
-    slide: Slide, parts: tuple[str, ...], live: Live | None, caption: Say | None
+    slide: Slide, parts: tuple[str, ...], diagram: Diagram | None, caption: Say | None
 ) -> StageScene:
     return StageScene(
         slide=slide,
         step=slide.steps,
         total=slide.number,
         scene=Scene(view=ClusterView(), now=WAITED_US),
-        live=live,
+        live=diagram,
         caption=caption.text if caption else "",
-        judgements=tuple(
-            Judgement(claim, text=claim.text, since=1, deadline=WAITED_US)
+        results=tuple(
+            ClaimResult(claim, text=claim.text, since=1, deadline=WAITED_US)
             for claim in slide.claims
             if not claim.pair
         ),
         parts=parts,
-        lettered=False,  # Block letters can't be searched.
+        block_letters=False,  # Block letters can't be searched.
     )
 
 

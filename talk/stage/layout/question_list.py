@@ -32,29 +32,34 @@ def questions(deck: Deck) -> tuple[AudienceQuestion, ...]:
     return tuple(AudienceQuestion(number, titles[number]) for number in sorted(titles))
 
 
-def listed(
-    asked: tuple[AudienceQuestion, ...], chosen: int, width: int, height: int, *, mark: str = "▸"
+def paint_question_list(
+    questions: tuple[AudienceQuestion, ...],
+    selected: int,
+    width: int,
+    height: int,
+    *,
+    mark: str = "▸",
 ) -> Frame:
-    """Draw the list of audience questions, and highlight the question with the number `chosen`.
+    """Draw the list of audience questions, and highlight the question with the number `selected`.
 
     The list is centred, and blank lines separate the questions if space allows. A long list uses
     several columns. If some questions still don't fit, the last row shows how many are omitted.
     """
     frame = Frame(width, height)
-    pitch = 2 if 2 * len(asked) - 1 <= height else 1
+    pitch = 2 if 2 * len(questions) - 1 <= height else 1
     rows = max(1, (height + pitch - 1) // pitch)
-    columns = max(1, min(-(-len(asked) // rows), width // COLUMN_MIN))
-    rows = max(1, min(rows, -(-len(asked) // columns)))
-    longest = max((text_width(question.title) for question in asked), default=0)
+    columns = max(1, min(-(-len(questions) // rows), width // COLUMN_MIN))
+    rows = max(1, min(rows, -(-len(questions) // columns)))
+    longest = max((text_width(question.title) for question in questions), default=0)
     column_width = min(width // columns, TEXT + longest + 2)
     left, top = (width - columns * column_width) // 2, (height - pitch * (rows - 1) - 1) // 2
     capacity = rows * columns
-    omitted = len(asked) - capacity + 1 if len(asked) > capacity else 0
-    for index, question in enumerate(asked[: len(asked) - omitted]):
+    omitted = len(questions) - capacity + 1 if len(questions) > capacity else 0
+    for index, question in enumerate(questions[: len(questions) - omitted]):
         column, row = divmod(index, rows)
         x, y = left + column * column_width, top + row * pitch
         title = fit(question.title, column_width - TEXT - 2)
-        if question.number == chosen:
+        if question.number == selected:
             text = f"{mark}{question.number:>3}  {title}  "
             frame.text(x, y, text, "badge", bg="accent", bold=True)
         else:

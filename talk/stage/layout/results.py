@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
-from talk.stage.claims import Judgement, format_measurement, format_short_value, mark_of, role_of
+from talk.stage.claims import ClaimResult, format_measurement, format_short_value, mark_of, role_of
 from talk.stage.evidence import REPORTS
 from talk.stage.layout.lines import Line, Span, centred, indented, wrap
 from talk.stage.layout.scene import StageScene
@@ -28,7 +28,7 @@ def shows_claims_as_bars(stage: StageScene) -> bool:
     return live is not None and live.kind == "bars" and "source" not in live.options
 
 
-def listed_claims(stage: StageScene) -> list[Judgement]:
+def listed_claims(stage: StageScene) -> list[ClaimResult]:
     """Return the claims to list on the slide.
 
     If a diagram already shows a claim, as a bar or as the result of an experiment, the claim is
@@ -39,7 +39,7 @@ def listed_claims(stage: StageScene) -> list[Judgement]:
         return []
     return [
         judgement
-        for judgement in stage.judgements
+        for judgement in stage.results
         if judgement.state in ("broken", "unknown")
         or not (judgement.claim.pair or shows_claims_as_bars(stage))
     ]
@@ -52,11 +52,11 @@ def claim_bars(stage: StageScene) -> tuple[Bar, ...]:
     return tuple(
         Bar(
             judgement.text,
-            judgement.measured.value if judgement.measured and judgement.measured.of else None,
+            judgement.measured.value if judgement.measured and judgement.measured.total else None,
             judgement.unit,
             BEAM_ROLE if predicate.beam else MODEL_ROLE,
         )
-        for judgement in stage.judgements
+        for judgement in stage.results
         if (predicate := judgement.claim.predicate) is not None
     )
 
@@ -95,29 +95,29 @@ def lay_out_claims(
     return lines if stacked else indented(lines, (width - max(table_width, value_column + 2)) // 2)
 
 
-def _format_value(judgement: Judgement, now: int, width: int) -> str:
+def _format_value(result: ClaimResult, now: int, width: int) -> str:
     """Return the most detailed form of a claim's measured value that fits in `width`."""
-    full = format_measurement(judgement, now)
-    short = format_short_value(judgement)
-    if judgement.state == "pending":
+    full = format_measurement(result, now)
+    short = format_short_value(result)
+    if result.state == "pending":
         return first_fitting([full, short and f"{short} so far"], width) or fit("waiting", width)
-    is_predicted = judgement.claim.predicted and judgement.state == "held"
+    is_predicted = result.claim.predicted and result.state == "held"
     variants = [full, f"{short}, as predicted" if short and is_predicted else short, short]
-    if short and _is_clear_without_details(judgement):
+    if short and _is_clear_without_details(result):
         variants = variants[1:]
     return first_fitting(variants, width) or fit(full, width)
 
 
-def _is_clear_without_details(judgement: Judgement) -> bool:
+def _is_clear_without_details(result: ClaimResult) -> bool:
     """Return whether the details of a passed claim would only distract the audience.
 
     Such details are the number of reports that were searched for an event, and the time that it
     took to measure a duration. The presenter view and the handout still show them.
     """
-    if judgement.state != "held" or judgement.measured is None:
+    if result.state != "held" or result.measured is None:
         return False
-    is_timed_duration = judgement.unit in ("s", "ms") and judgement.claim.when == "within"
-    return is_timed_duration or judgement.measured.of_what == REPORTS
+    is_timed_duration = result.unit in ("s", "ms") and result.claim.when == "within"
+    return is_timed_duration or result.measured.total_unit == REPORTS
 
 
 def lay_out_caption(

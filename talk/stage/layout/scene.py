@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from talk.deck.model import Block, Live, Slide
-from talk.pictures.slide import Playing
-from talk.stage.claims import Judgement
+from talk.deck.model import Block, Diagram, Slide
+from talk.pictures.slide import DiagramData
+from talk.stage.claims import ClaimResult
 from talk.stage.layout.question_list import AudienceQuestion
 from tui.scene import Scene
 
@@ -21,15 +21,15 @@ class StageScene(Struct, frozen=True):
     total: int
     """Number of slides in the talk."""
     scene: Scene
-    live: Live | None = None
+    live: Diagram | None = None
     caption: str = ""
-    judgements: tuple[Judgement, ...] = ()
-    playing: Playing = Playing()
+    results: tuple[ClaimResult, ...] = ()
+    playing: DiagramData = DiagramData()
     label: str = ""
     """The diagram's data source, such as "Real BEAM nodes" or "Python model · simulated"."""
-    following: str = ""
+    next_title: str = ""
     """The next slide's title."""
-    beside: str = ""
+    beam_status: str = ""
     """Status of the BEAM nodes that run in the background, which is displayed on the line above the
     footer.
     """
@@ -43,7 +43,7 @@ class StageScene(Struct, frozen=True):
     """Seconds since the second slide was entered."""
     preparing: str = ""
     """Progress message of the cluster preparation, or an empty string if none is in progress."""
-    making: bool = False
+    slow_start: bool = False
     """Whether cluster preparation is taking long enough to hide the diagram, which would otherwise
     show the previous slide's cluster shutting down.
     """
@@ -61,7 +61,7 @@ class StageScene(Struct, frozen=True):
     string.
     """
     black: bool = False
-    lettered: bool = True
+    block_letters: bool = True
     """Whether the title slide may use block letters."""
     recorded: bool = False
     """Whether the diagram replays a recording."""

@@ -6,7 +6,7 @@ Each ring configuration has its own two nodes. The rounds vary the length of the
 node or both restart, the command and the signal that stops it. In a "first connection" round, the
 command starts while the node is booting.
 
-The judge is the application: the members of its rings, and its calls that fail. Prints one JSON line
+The drill checks the ring members and the failed calls of the application. Prints one JSON line
 per configuration. Exits with status 1 if a ring keeps the inspector, if a call fails after the
 inspector has exited, or if a call fails in a round that should be harmless.
 """

@@ -13,21 +13,21 @@ from cluster.experiments.compare.expectations import (
     EXPECTATIONS,
     KEPT_PROMISES,
     Expectation,
-    expectation_order,
+    expectation_job,
 )
 from cluster.experiments.compare.results import ArchitectureResult
-from cluster.experiments.compare.simulated import ComparisonOrder, play
+from cluster.experiments.compare.simulated import ComparisonJob, play
 
 
 def held(bar: Expectation, seeds: range) -> None:
     """Assert that the seeds meet the expectation, and print each shortfall."""
     short: dict[int, list[str]] = {}
     for seed in seeds:
-        row = play(expectation_order(bar, seed))
-        if lacks := bar.short(row):
+        row = play(expectation_job(bar, seed))
+        if lacks := bar.shortfalls(row):
             short[seed] = lacks
             print(f"seed {seed}: {'; '.join(lacks)} ({row.verdict})")
-    assert len(seeds) - len(short) >= bar.least * len(seeds), short
+    assert len(seeds) - len(short) >= bar.share_min * len(seeds), short
 
 
 @pytest.mark.slow
@@ -50,7 +50,7 @@ def test_guarantees_hold_under_any_fault_schedule(bar: Expectation) -> None:
 
 
 def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
-    orders = [expectation_order(EXPECTATIONS[1], seed) for seed in range(1, 13)]
+    orders = [expectation_job(EXPECTATIONS[1], seed) for seed in range(1, 13)]
     assert len({each.load for each in orders}) == len(orders)
     assert len({each.lasting_us for each in orders}) == len(orders)
 
@@ -61,7 +61,7 @@ def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
 @cache
 def split(architecture: str, seed: int) -> ArchitectureResult:
     bar = next(b for b in EXPECTATIONS if b.name == f"{architecture}/split-2-3")
-    row = play(expectation_order(bar, seed))
+    row = play(expectation_job(bar, seed))
     print(f"seed {seed}: {row.single}")
     return row
 
@@ -89,8 +89,8 @@ def test_masterless_is_not_linearizable_during_a_partition(seed: int, name: str)
 
 @pytest.mark.slow
 def test_masterless_is_linearizable_without_a_partition() -> None:
-    """This control shows that the partition causes the anomaly, because writers take turns."""
-    row = play(ComparisonOrder("kill-one", 1, "masterless"))
+    """Control case: writers never overlap, so without a network partition there is no anomaly."""
+    row = play(ComparisonJob("kill-one", 1, "masterless"))
     assert row.single.answer == "yes"
     assert row.single.operations > 100
 

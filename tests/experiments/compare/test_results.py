@@ -8,7 +8,7 @@ import pytest
 
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.results import ArchitectureResult, ScheduleName
-from cluster.experiments.compare.simulated import ComparisonOrder, compare, compare_all, play
+from cluster.experiments.compare.simulated import ComparisonJob, compare, compare_all, play
 
 SEED = 3
 
@@ -17,7 +17,7 @@ SEED = 3
 def row(
     schedule: ScheduleName, architecture: ArchitectureName, seed: int = SEED
 ) -> ArchitectureResult:
-    found = play(ComparisonOrder(schedule, seed, architecture))
+    found = play(ComparisonJob(schedule, seed, architecture))
     print(f"seed {seed}, {schedule}, {architecture}: {found.verdict}")
     return found
 
@@ -59,7 +59,7 @@ def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> N
 @pytest.mark.slow
 def test_join_moves_most_replicas_under_modulo_hashing_and_few_on_the_ring() -> None:
     modulo, ring = row("grow-5-to-6", "primary"), row("grow-5-to-6", "masterless")
-    assert 0.7 < modulo.moved_share < 0.9  # going from four to five workers moves 80%
+    assert 0.7 < modulo.moved_share < 0.9  # Adding a fifth worker moves 80% of the keys.
     assert 1 / 6 <= ring.moved_share < 0.25
     assert row("grow-5-to-6", "single").moved.places_moved == 0
     assert modulo.measures.lost_count == ring.measures.lost_count == 0

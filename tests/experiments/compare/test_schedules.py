@@ -31,7 +31,7 @@ def test_schedule_starts_and_ends_without_faults_and_marks_every_episode(
     assert found == plan(found.name, seed)
     assert SCHEDULE_DESCRIPTIONS[found.name]
     assert found.episodes
-    assert min(e.at for e in found.episodes) == found.hurt_us[0] >= BEFORE_US
+    assert min(e.at for e in found.episodes) == found.fault_period_us[0] >= BEFORE_US
     ends = [e.ends for e in found.episodes if e.kind != "join"]
     assert all(end <= found.lasting_us - AFTER_US for end in ends)
     begun = [mark.at_us for mark in found.marks if mark.harm]

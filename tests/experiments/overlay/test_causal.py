@@ -28,9 +28,9 @@ def history(
         name = AUTHORS[who % len(AUTHORS)]
         if broadcasts:
             wanted = broadcasts[which % len(broadcasts)]
-            for broadcast in broadcasts:  # with its dependencies, as in causal delivery
+            for broadcast in broadcasts:  # Deliver the broadcast with its dependencies.
                 if broadcast.dot == wanted.dot or broadcast.dot in before[wanted.dot]:
-                    orders[name].take(broadcast)
+                    orders[name].receive(broadcast)
                     seen[name].add(broadcast.dot)
         dot = Dot(name, sum(broadcast.dot.author == name for broadcast in broadcasts) + 1)
         broadcast = orders[name].write(dot, b"")
@@ -53,7 +53,7 @@ def test_causal_order_survives_reordering_and_duplication(
     order = CausalOrder(READER, CausalConfig())
     read: list[Dot] = []
     for broadcast in arriving:
-        taken = order.take(broadcast)
+        taken = order.receive(broadcast)
         if isinstance(taken, list):
             for free in taken:
                 assert before[free.dot] <= set(read)
@@ -78,20 +78,20 @@ def test_reply_is_held_until_its_question_is_delivered() -> None:
     asker, answerer = (CausalOrder(name, CausalConfig()) for name in AUTHORS[:2])
     question = asker.write(Dot(AUTHORS[0], 1), b"why?")
     assert question is not None
-    answerer.take(question)
+    answerer.receive(question)
     answer = answerer.write(Dot(AUTHORS[1], 1), b"because")
     assert answer is not None
     reader = CausalOrder(READER, CausalConfig())
-    assert reader.take(answer) == []
+    assert reader.receive(answer) == []
     assert reader.waiting == 1
-    assert reader.take(question) == [question, answer]
-    assert reader.take(answer) == "known"
+    assert reader.receive(question) == [question, answer]
+    assert reader.receive(answer) == "known"
 
 
 def test_independent_broadcasts_are_delivered_immediately() -> None:
     reader = CausalOrder(READER, CausalConfig())
     broadcasts = [BroadcastMessage(Dot(name, 1)) for name in AUTHORS]
-    assert [reader.take(broadcast) for broadcast in broadcasts] == [
+    assert [reader.receive(broadcast) for broadcast in broadcasts] == [
         [broadcast] for broadcast in broadcasts
     ]
 
@@ -99,26 +99,26 @@ def test_independent_broadcasts_are_delivered_immediately() -> None:
 def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
     reader = CausalOrder(READER, CausalConfig(waiting_max=2))
     broadcasts = [BroadcastMessage(Dot(AUTHORS[0], number)) for number in range(1, 5)]
-    assert [reader.take(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
+    assert [reader.receive(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
     assert (reader.waiting, reader.refused) == (2, 1)
-    assert reader.take(broadcasts[0]) == [broadcasts[0]]
-    assert reader.take(broadcasts[1]) == broadcasts[1:]
+    assert reader.receive(broadcasts[0]) == [broadcasts[0]]
+    assert reader.receive(broadcasts[1]) == broadcasts[1:]
 
 
 def test_numbers_of_authors_and_dependencies_are_bounded() -> None:
     reader = CausalOrder(READER, CausalConfig(authors_max=1, after_max=1))
-    reader.take(BroadcastMessage(Dot(AUTHORS[0], 1)))
-    assert reader.take(BroadcastMessage(Dot(AUTHORS[1], 1))) == "stranger"
+    reader.receive(BroadcastMessage(Dot(AUTHORS[0], 1)))
+    assert reader.receive(BroadcastMessage(Dot(AUTHORS[1], 1))) == "stranger"
     long = BroadcastMessage(Dot(AUTHORS[0], 2), (Dot(AUTHORS[1], 1), Dot(AUTHORS[2], 1)))
-    assert reader.take(long) == "long"
+    assert reader.receive(long) == "long"
     writer = CausalOrder(AUTHORS[3], CausalConfig(after_max=1))
     for name in AUTHORS[:2]:
-        writer.take(BroadcastMessage(Dot(name, 1)))
+        writer.receive(BroadcastMessage(Dot(name, 1)))
     assert writer.write(Dot(AUTHORS[3], 1), b"") is None
 
 
 def test_late_joiner_starts_from_the_given_version_vector() -> None:
     reader = CausalOrder(READER, CausalConfig(), {AUTHORS[0]: 6})
     broadcast = BroadcastMessage(Dot(AUTHORS[0], 7))
-    assert reader.take(broadcast) == [broadcast]
-    assert reader.take(BroadcastMessage(Dot(AUTHORS[0], 6))) == "known"
+    assert reader.receive(broadcast) == [broadcast]
+    assert reader.receive(BroadcastMessage(Dot(AUTHORS[0], 6))) == "known"

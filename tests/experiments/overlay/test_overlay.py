@@ -21,7 +21,7 @@ SMALL = 120
 
 
 def grown(seed: int, air: LinkDelays | None = None, count: int = SMALL) -> OverlayWorld:
-    world = OverlayWorld(seed, air=air or LinkDelays())
+    world = OverlayWorld(seed, delays=air or LinkDelays())
     world.grow(count)
     world.run(30 * SECOND)
     return world
@@ -49,7 +49,7 @@ def test_overlay_stays_symmetric_and_connected_after_30_percent_of_peers_die(see
     assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
     author = next(iter(world.peers))
     seen = wave(world, author)
-    assert seen.reached_by(seen.lasts_us) == seen.living == SMALL - len(doomed)
+    assert seen.reached_by(seen.duration_us) == seen.live_peers == SMALL - len(doomed)
 
 
 @pytest.mark.slow
@@ -67,8 +67,8 @@ def test_broadcast_during_a_mass_failure_reaches_all_survivors(seed: int) -> Non
     world.publish(author)
     world.run(15 * SECOND)
     seen = recorder.finish("as they die")
-    assert seen.reached_by(seen.lasts_us) == seen.living
-    assert seen.mended
+    assert seen.reached_by(seen.duration_us) == seen.live_peers
+    assert seen.grafted
     assert all(seen.reached[peer] == NEVER for peer in seen.dead)
 
 
@@ -90,11 +90,11 @@ def test_dead_peers_are_gradually_evicted_from_passive_views() -> None:
 def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> None:
     world = grown(seed)
     first = wave(world, PeerId("p0000"))
-    assert len(first.again) > first.deliveries
+    assert len(first.duplicates_us) > first.deliveries
     for number in (0, 17, 60, 111):
         seen = wave(world, PeerId(f"p{number:04}"))
-        assert seen.reached_by(seen.lasts_us) == SMALL
-        assert len(seen.again) < 0.3 * seen.deliveries
+        assert seen.reached_by(seen.duration_us) == SMALL
+        assert len(seen.duplicates_us) < 0.3 * seen.deliveries
         assert seen.parent.count(NOBODY) == 1
         assert seen.most_sent <= 6
 
@@ -130,10 +130,10 @@ def test_broadcast_trace_has_consistent_counts() -> None:
     flood, calm, disaster, after = broadcast_traces(4, 60)
     assert calm.reached_by(NEVER) == 0
     assert calm.reached_by(0) == 1
-    assert calm.reached_by(calm.lasts_us) == calm.living == 60
-    assert len(flood.again) > 2 * len(calm.again)
+    assert calm.reached_by(calm.duration_us) == calm.live_peers == 60
+    assert len(flood.duplicates_us) > 2 * len(calm.duplicates_us)
     assert disaster.tree == calm.parent
-    assert after.living == 42
+    assert after.live_peers == 42
     hops = calm.hops()
     assert hops[calm.source] == 0
     assert all(hops[peer] == hops[calm.parent[peer]] + 1 for peer in range(60) if hops[peer])

@@ -34,7 +34,7 @@ CONFIG = TreeConfig()
 def tree(*neighbours: PeerId, config: TreeConfig = CONFIG) -> Plumtree:
     made = Plumtree(ME, config)
     for peer in neighbours:
-        assert made.linked(peer, 0) == []
+        assert made.on_link_up(peer, 0) == []
     return made
 
 
@@ -72,11 +72,11 @@ def test_broadcast_is_announced_on_lazy_links_except_to_its_senders() -> None:
     mine = tree(A, B)
     mine.receive(Prune(), B, 0)
     mine.receive(EagerPush(FIRST, 1), A, 0)
-    assert mine.wake(LAZY, CONFIG.lazy_period_us) == [SendToPeer(B, IHave((FIRST.dot,)))]
+    assert mine.on_timer(LAZY, CONFIG.lazy_period_us) == [SendToPeer(B, IHave((FIRST.dot,)))]
     given = tree(A, B)
     given.receive(EagerPush(FIRST, 1), A, 0)
     given.receive(Prune(), A, 0)
-    assert given.wake(LAZY, CONFIG.lazy_period_us) == []
+    assert given.on_timer(LAZY, CONFIG.lazy_period_us) == []
 
 
 def test_link_grafted_before_the_announcement_still_receives_it() -> None:
@@ -86,7 +86,7 @@ def test_link_grafted_before_the_announcement_still_receives_it() -> None:
     mine.receive(EagerPush(FIRST, 1), A, 1)
     mine.receive(Graft(Dot(A, 99)), B, 2)
     assert B in mine.eager
-    assert mine.wake(LAZY, 1 + CONFIG.lazy_period_us) == [SendToPeer(B, IHave((FIRST.dot,)))]
+    assert mine.on_timer(LAZY, 1 + CONFIG.lazy_period_us) == [SendToPeer(B, IHave((FIRST.dot,)))]
 
 
 def test_missing_broadcast_is_requested_from_each_announcer_in_turn() -> None:
@@ -97,10 +97,10 @@ def test_missing_broadcast_is_requested_from_each_announcer_in_turn() -> None:
     assert mine.receive(IHave((dot,)), C, 1) == []
     at = CONFIG.graft_after_us
     again = WakeAt((MISSING, dot), at + CONFIG.graft_again_us)
-    assert mine.wake((MISSING, dot), at) == [SendToPeer(B, Graft(dot)), again]
+    assert mine.on_timer((MISSING, dot), at) == [SendToPeer(B, Graft(dot)), again]
     assert B in mine.eager
-    assert mine.wake((MISSING, dot), again.at)[0] == SendToPeer(C, Graft(dot))
-    assert mine.wake((MISSING, dot), again.at * 2) == []
+    assert mine.on_timer((MISSING, dot), again.at)[0] == SendToPeer(C, Graft(dot))
+    assert mine.on_timer((MISSING, dot), again.at * 2) == []
     # After all announcers were tried, a new announcement restarts the timer.
     assert mine.receive(IHave((dot,)), C, again.at * 3) != []
 
@@ -109,7 +109,7 @@ def test_broadcast_that_arrives_in_time_is_not_requested() -> None:
     mine = tree(A, B)
     mine.receive(IHave((FIRST.dot,)), B, 0)
     mine.receive(EagerPush(FIRST, 1), A, 1)
-    assert mine.wake((MISSING, FIRST.dot), CONFIG.graft_after_us) == []
+    assert mine.on_timer((MISSING, FIRST.dot), CONFIG.graft_after_us) == []
     assert mine.receive(IHave((FIRST.dot,)), B, CONFIG.graft_after_us) == []
 
 
@@ -124,14 +124,14 @@ def test_graft_makes_the_link_eager_and_resends_the_broadcast() -> None:
 def test_recent_broadcasts_are_announced_to_a_new_neighbour() -> None:
     mine = tree(A)
     mine.receive(EagerPush(FIRST, 1), A, 0)
-    assert mine.linked(B, 1) == [SendToPeer(B, IHave((FIRST.dot,)))]
+    assert mine.on_link_up(B, 1) == [SendToPeer(B, IHave((FIRST.dot,)))]
 
 
 def test_missing_broadcast_is_not_requested_from_a_former_neighbour() -> None:
     mine = tree(A, B)
     mine.receive(IHave((FIRST.dot,)), B, 0)
-    mine.unlinked(B)
-    assert mine.wake((MISSING, FIRST.dot), CONFIG.graft_after_us) == []
+    mine.on_link_down(B)
+    assert mine.on_timer((MISSING, FIRST.dot), CONFIG.graft_after_us) == []
     assert list(mine.eager) == [A]
 
 
@@ -140,7 +140,7 @@ def test_all_retained_state_is_bounded() -> None:
     mine = tree(A, B, config=config)
     for number in range(1, 30):
         mine.receive(EagerPush(BroadcastMessage(Dot(A, number)), 1), A, 0)
-    (told,) = mine.linked(C, 0)
+    (told,) = mine.on_link_up(C, 0)
     assert told == SendToPeer(C, IHave(tuple(Dot(A, number) for number in (27, 28, 29))))
     assert mine.receive(Graft(Dot(A, 1)), B, 0) == []
     waits = mine.receive(IHave(tuple(Dot(B, number) for number in range(1, 9))), B, 0)

@@ -36,7 +36,7 @@ def alone(config: ViewConfig = SMALL, seed: int = 1) -> PartialView:
 
 def linked(view: PartialView, *peers: PeerId) -> PartialView:
     for peer in peers:
-        view.receive(RequestLink(1, must=True), peer, 0)
+        view.receive(RequestLink(1, high_priority=True), peer, 0)
     return view
 
 
@@ -87,8 +87,8 @@ def test_a_join_is_always_accepted_and_announced_to_the_others() -> None:
 
 def test_full_view_accepts_only_high_priority_requests_and_evicts_a_peer() -> None:
     view = linked(alone(), B, C, D)
-    assert told([*view.receive(RequestLink(4, must=False), E, 0)]) == [(E, RefuseLink(4))]
-    effects = view.receive(RequestLink(5, must=True), E, 0)
+    assert told([*view.receive(RequestLink(4, high_priority=False), E, 0)]) == [(E, RefuseLink(4))]
+    effects = view.receive(RequestLink(5, high_priority=True), E, 0)
     (gone,) = [effect.peer for effect in effects if isinstance(effect, LinkDown)]
     assert told([*effects]) == [(gone, DropLink()), (E, AcceptLink(5))]
     assert LinkUp(E) in effects
@@ -99,25 +99,25 @@ def test_dead_neighbour_is_replaced_from_the_passive_view_immediately() -> None:
     view = linked(alone(), B, C)
     view.receive(Shuffle(D, 0, (D, E)), B, 0)
     assert sorted(view.passive) == [D, E]
-    ((asked, request),) = told([*view.lost(B, 1)])
+    ((asked, request),) = told([*view.on_link_lost(B, 1)])
     assert asked in (D, E)
-    assert request == RequestLink(1, must=False)
+    assert request == RequestLink(1, high_priority=False)
     assert told([*view.receive(RefuseLink(1), asked, 2)]) == [
-        (D if asked == E else E, RequestLink(2, must=False))
+        (D if asked == E else E, RequestLink(2, high_priority=False))
     ]
 
 
 def test_only_a_peer_without_neighbours_sends_a_high_priority_request() -> None:
     view = linked(alone(), B)
     view.receive(Shuffle(D, 0, (D,)), B, 0)
-    assert told([*view.lost(B, 1)]) == [(D, RequestLink(1, must=True))]
+    assert told([*view.on_link_lost(B, 1)]) == [(D, RequestLink(1, high_priority=True))]
 
 
 def test_isolated_peer_rejoins_through_its_contacts_at_a_limited_rate() -> None:
     view = PartialView(A, SMALL, Random(1))
     view.start((B, C), 0)
-    assert told([*view.lost(B, 1)]) == []
-    ((contact, message),) = told([*view.wake(PROMOTE, 2)])
+    assert told([*view.on_link_lost(B, 1)]) == []
+    ((contact, message),) = told([*view.on_timer(PROMOTE, 2)])
     assert contact in (B, C)
     assert isinstance(message, JoinOverlay)
 
@@ -129,15 +129,15 @@ def test_acceptance_of_an_abandoned_request_drops_the_link() -> None:
 
 
 def test_stale_acceptance_does_not_drop_the_link_of_a_newer_request() -> None:
-    """A requests B, accepts B's request, drops B and requests again before the first reply arrives."""
+    """Peer A requests a link, accepts B's own request, drops it and retries before the first reply arrives."""
     view = alone(ViewConfig(active_max=1, active_min=1))
     linked(view, C)
     view.receive(Shuffle(B, 0, (B,)), C, 0)
-    assert told([*view.lost(C, 1)]) == [(B, RequestLink(1, must=True))]
-    view.receive(RequestLink(1, must=True), B, 2)
-    effects = view.receive(RequestLink(1, must=True), D, 3)
+    assert told([*view.on_link_lost(C, 1)]) == [(B, RequestLink(1, high_priority=True))]
+    view.receive(RequestLink(1, high_priority=True), B, 2)
+    effects = view.receive(RequestLink(1, high_priority=True), D, 3)
     assert (B, DropLink()) in told([*effects])
-    assert (B, RequestLink(2, must=True)) in told([*view.lost(D, 4)])
+    assert (B, RequestLink(2, high_priority=True)) in told([*view.on_link_lost(D, 4)])
     assert told([*view.receive(AcceptLink(1), B, 5)]) == []
     view.receive(AcceptLink(2), B, 6)
     assert list(view.active) == [B]

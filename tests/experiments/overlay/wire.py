@@ -13,7 +13,7 @@ from cluster.experiments.overlay.messages import PeerId, SendToPeer, ViewEffect,
 
 
 class Table:
-    """Views, and one queue for each ordered pair of them."""
+    """The partial views of the peers, and a message queue for each sender and receiver."""
 
     def __init__(self, count: int, config: ViewConfig, rng: Random) -> None:
         self.rng = rng
@@ -52,14 +52,14 @@ class Table:
             if sender in self.views:
                 self._line(to, sender).append(None)
         elif message is None:
-            self.do(to, view.lost(sender, self.now))
+            self.do(to, view.on_link_lost(sender, self.now))
         else:
             self.do(to, view.receive(message, sender, self.now))
         return True
 
     def wake(self, name: PeerId, timer: tuple[str, None]) -> None:
         if name in self.views:
-            self.do(name, self.views[name].wake(timer, self.now))
+            self.do(name, self.views[name].on_timer(timer, self.now))
 
     def settle(self) -> None:
         for _ in range(100_000):

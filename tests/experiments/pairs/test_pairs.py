@@ -95,7 +95,7 @@ def test_wording_separates_quoted_figures_from_measured_ones() -> None:
 @pytest.mark.slow
 def test_all_to_all_pings_grow_with_the_cluster_and_swim_pings_do_not() -> None:
     record = judged(play("asking-all", SEED))
-    # Each of 16 nodes pings 15 peers, or one, per period, give or take a ping at each end.
+    # In each period, each of the 16 nodes pings all 15 peers, or one peer with SWIM.
     periods = SECOND / PERIOD_US
     everybody, one = values(record, "total-pings")
     assert everybody == pytest.approx(16 * 15 * periods, rel=0.02)
@@ -136,10 +136,10 @@ def test_timeout_failover_has_two_masters_and_loses_writes_unlike_majority() -> 
 
 @pytest.mark.slow
 def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> None:
-    outcome = judged(run_one_queue(PairRun(SEED), lasting_us=3 * SECOND))
+    outcome = judged(run_one_queue(PairRun(SEED), duration_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
-    assert right > 15  # the capacity of one process, a fifth of the arrivals
+    assert right > 15  # One process serves a fifth of the arriving requests.
     wrong, right = values(outcome, "queue-growth")
     assert wrong > 50 * abs(right)
 
@@ -152,7 +152,7 @@ def test_the_slope_of_a_line_is_found() -> None:
 
 @pytest.mark.slow
 def test_backpressure_bounds_pipeline_queues_and_latency() -> None:
-    outcome = judged(run_three_queues(PairRun(SEED), lasting_us=2 * SECOND))
+    outcome = judged(run_three_queues(PairRun(SEED), duration_us=2 * SECOND))
     wrong, right = values(outcome, "longest-queue")
     assert wrong > 20 * right > 0
     wrong, right = values(outcome, "oldest")
@@ -191,7 +191,7 @@ def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> No
 
 def test_partitions_balance_load_better_than_one_token_per_node() -> None:
     wrong, right = values(judged(play("one-token", SEED)), "max-load")
-    assert wrong == pytest.approx(2.28, abs=0.25)  # the harmonic number of five
+    assert wrong == pytest.approx(2.28, abs=0.25)  # 1 + 1/2 + 1/3 + 1/4 + 1/5
     assert 1 <= right < 1.2
 
 
@@ -207,7 +207,7 @@ def test_strict_write_to_all_owners_times_out_while_a_sloppy_quorum_succeeds() -
     record = judged(play("one-down", SEED))
     assert values(record, "acknowledged") == (0, 100)
     wrong, right = values(record, "slowest-response")
-    assert wrong >= 2  # the deadline
+    assert wrong >= 2  # A write fails only after its 2 s timeout.
     assert right < 0.5
     assert values(record, "hints")[1] == 100
 

@@ -10,7 +10,7 @@ from cluster.experiments.pairs.concurrency import (
     TEAMS,
     ActorRoom,
     ChannelRoom,
-    EndlessError,
+    StepLimitError,
     StepScheduler,
     Task,
     Transaction,
@@ -46,7 +46,7 @@ def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> Non
         for answer in (answer for mine in random_answers(seed) for answer in mine):
             scores[answer.team] += answer.points
         assert told.last.board.scores == tuple(scores), f"seed {seed}"
-        assert told.last.board.total == told.given == sum(scores)
+        assert told.last.board.total == told.submitted == sum(scores)
         assert (told.answers, told.reads) == (PLAYERS * ANSWERS, SPECTATOR_READS)
         assert told.last.torn == 0
 
@@ -112,5 +112,5 @@ def test_endless_task_is_an_error_and_a_blocked_task_is_not() -> None:
     steps.run(lambda: None)
     assert steps.taken == 1
     steps.spawn(restless())
-    with pytest.raises(EndlessError):
+    with pytest.raises(StepLimitError):
         steps.run(lambda: None)

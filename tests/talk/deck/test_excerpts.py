@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talk.deck.excerpts import CutError, extract_block, extract_lines, join_excerpts
+from talk.deck.excerpts import ExcerptError, extract_block, extract_lines, join_excerpts
 
 QUIZ = Path(__file__).parents[3] / "talk" / "elixir" / "lib" / "quiz"
 PYTHON = '''\
@@ -78,17 +78,19 @@ def test_prefix_match_ignores_spaces_and_tabs() -> None:
 
 @pytest.mark.wording
 def test_missing_or_ambiguous_excerpt_error_lists_candidates() -> None:
-    with pytest.raises(CutError, match="has no line that begins with “def resolved”; did you mean"):
+    with pytest.raises(
+        ExcerptError, match="has no line that begins with “def resolved”; did you mean"
+    ):
         of("global_name.ex", "def resolved")
     with pytest.raises(
-        CutError, match=r"has 2 lines that begin with “def handle_call” \(.*longer prefix"
+        ExcerptError, match=r"has 2 lines that begin with “def handle_call” \(.*longer prefix"
     ):
         of("safe_room.ex", "def handle_call")
 
 
 def test_lines_are_extracted_by_number() -> None:
     assert extract_lines(C, 3, 5) == ("if (x) {", "    y();", "}")
-    with pytest.raises(CutError, match=r"\b10\b.*\b99\b"):
+    with pytest.raises(ExcerptError, match=r"\b10\b.*\b99\b"):
         extract_lines(C, 9, 99)
 
 

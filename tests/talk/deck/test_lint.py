@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from talk.deck.lint import (
-    Complaint,
+    LintWarning,
     lint,
     presenterm_warnings,
     speaking_time_summary,
@@ -39,7 +39,7 @@ GOOD = (
 )
 
 
-def complaints(body: str, head: str = HEAD, of_slide: str = OF_SLIDE) -> list[Complaint]:
+def complaints(body: str, head: str = HEAD, of_slide: str = OF_SLIDE) -> list[LintWarning]:
     return lint(read(head + of_slide + body))
 
 
@@ -73,7 +73,7 @@ def test_wait_without_a_fallback_recording_gets_a_warning() -> None:
     wait = "hold\nwait views = 1 within 3s else fallback"
     (complaint,) = complaints("T\n===\n" + fenced("cue", wait), bare)
     assert complaint.kind == "fallback"
-    assert " 2; " in complaint.sentence
+    assert " 2; " in complaint.message
 
 
 def test_second_cue_that_starts_on_enter_is_unreachable() -> None:
@@ -152,7 +152,7 @@ def test_missing_note_and_empty_slide_get_warnings() -> None:
 )
 def test_misspelled_block_language_gets_a_suggestion(written: str, meant: str) -> None:
     found = complaints(GOOD + fenced(written, "nodes"))
-    suggestions = [c.sentence.split()[-1] for c in found if c.kind == "language"]
+    suggestions = [c.message.split()[-1] for c in found if c.kind == "language"]
     assert suggestions == ([f"{meant}?"] if meant else [])
 
 
@@ -183,6 +183,6 @@ def test_syntax_that_presenterm_rejects_gets_a_warning(text: str, lines: list[in
 @pytest.mark.wording
 def test_warnings_have_this_wording() -> None:
     bare = HEAD.replace("  fallback: x.rec\n", "")
-    text = " ".join(c.sentence for c in complaints(GOOD + fenced("life", "nodes"), bare))
+    text = " ".join(c.message for c in complaints(GOOD + fenced("life", "nodes"), bare))
     assert "unknown language “life”; did you mean live?" in text
     assert "no fallback if a wait times out on slide 2" in text

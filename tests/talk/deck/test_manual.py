@@ -16,7 +16,7 @@ from talk.deck.lint import lint, presenterm_warnings
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.vocabulary import LIVES, VERBS, keyword_reference
 from talk.stage.measures import MEASURES
-from talk.stage.painting import overflowing
+from talk.stage.painting import overflow_warnings
 from talk.stage.simulated import SimulatedBackend
 
 GUIDE = str(Path(__file__).parents[3] / "docs" / "writing-decks.md")
@@ -35,7 +35,7 @@ def test_guide_examples_are_valid_presenterm_decks(text: str) -> None:
 def test_complete_guide_example_has_no_warnings() -> None:
     deck = read_deck(EXAMPLES[0], "guide.md", measures=MEASURES, pairs=frozenset(PAIRS))
     assert lint(deck) == []
-    assert overflowing(deck) == []
+    assert overflow_warnings(deck) == []
     assert len(EXAMPLES) > 3
 
 
@@ -43,7 +43,7 @@ async def test_guide_example_audits_a_cluster_with_a_dead_node() -> None:
     (text,) = (example for example in EXAMPLES if "\naudit\n" in example)
     deck = read_deck(text, "guide.md", measures=MEASURES)
     report = await check(deck, SimulatedBackend(1), lambda _slide: None)
-    assert (report.code, [claim.state for claim in report.claims]) == (0, ["held"] * 3)
+    assert (report.exit_status, [claim.state for claim in report.claims]) == (0, ["held"] * 3)
 
 
 @pytest.mark.wording

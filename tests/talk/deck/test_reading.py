@@ -8,11 +8,11 @@ from talk.deck.model import (
     ALL,
     Act,
     Block,
+    ClusterSpec,
     DeckClaim,
+    Diagram,
     Freeze,
     Hold,
-    Live,
-    Need,
     Predicate,
     Say,
     Show,
@@ -95,7 +95,7 @@ def test_complete_slide_is_parsed() -> None:
     assert (deck.title, deck.sub_title, deck.author) == ("The road", "to no master", "two speakers")
     assert (deck.seconds, deck.fallback, deck.path) == (2700.0, "rehearsal.rec", "deck.md")
     intro, slide, second = deck.slides
-    assert (intro.title, intro.middle, intro.seconds) == ("The road", True, 20.0)
+    assert (intro.title, intro.centred, intro.seconds) == ("The road", True, 20.0)
     assert (second.title, second.number) == ("Second", 3)
     assert slide.title == "What happens when a node dies?"
     assert [block.step for block in slide.blocks] == [0, 1]
@@ -104,8 +104,8 @@ def test_complete_slide_is_parsed() -> None:
         (("Each node asks ", ""), ("a few", "em"), (" others", "")),
         (("how they ", ""), ("are", "code"), (".", "")),
     )
-    assert slide.lives == (Live("matrix", place="right", line=22),)
-    assert slide.need == Need(8, "majority", 12, 40.0, fresh=True, line=25)
+    assert slide.diagrams == (Diagram("matrix", place="right", line=22),)
+    assert slide.need == ClusterSpec(8, "majority", 12, 40.0, fresh=True, line=25)
     assert (slide.stage, slide.seconds) == (3, 90.0)
     assert slide.notes == "Nobody is in charge.\n\nWait for n7."
 
@@ -120,7 +120,7 @@ def test_cue_steps_are_parsed_in_order() -> None:
             Predicate("suspecting", ("n4",), ">=", 1.0, "suspecting n4 >= 1"), 3_000_000, True, 28
         ),
         Say('Nobody said "dead".', 29),
-        Show(Live("ring", place="below", line=30), 30),
+        Show(Diagram("ring", place="below", line=30), 30),
         Freeze(True, 31),
         Freeze(False, 32),
         Sleep(250_000, 33),
@@ -162,7 +162,7 @@ def test_every_verb_is_parsed(name: str) -> None:
         "ACT": ("crash",),
         "[OF]": ("room-7",),
     }
-    kinds = verb.takes.split()
+    kinds = verb.synopsis.split()
     args = [samples[kind][place if len(set(kinds)) == 1 else 0] for place, kind in enumerate(kinds)]
     text = " ".join((name, *args))
     (cue,) = read(fenced("cue", f"start rooms=12\non key\n{text}")).slides[0].cues
@@ -174,11 +174,11 @@ def test_every_verb_is_parsed(name: str) -> None:
 def test_every_picture_kind_is_parsed(name: str) -> None:
     kind = LIVES[name]
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
-    subject = (subjects | {"[STOP]": "standby"}).get(kind.takes, "")
-    assert bool(subject) == bool(kind.takes)
-    (live,) = read(fenced("live", f"{name} {subject} source=9 place=whole")).slides[0].lives
-    assert live == Live(name, subject, {"source": "9"}, "whole", 2)
-    (plain,) = read(fenced("live", f"{name} {subject}")).slides[0].lives
+    subject = (subjects | {"[STOP]": "standby"}).get(kind.synopsis, "")
+    assert bool(subject) == bool(kind.synopsis)
+    (live,) = read(fenced("live", f"{name} {subject} source=9 place=whole")).slides[0].diagrams
+    assert live == Diagram(name, subject, {"source": "9"}, "whole", 2)
+    (plain,) = read(fenced("live", f"{name} {subject}")).slides[0].diagrams
     assert plain.place == kind.place
 
 
@@ -201,10 +201,10 @@ def test_all_four_cue_triggers_are_parsed(written: str, meant: Trigger) -> None:
 
 def test_start_is_a_step_with_a_node_and_a_requirement_without_one() -> None:
     (slide,) = read(fenced("cue", "start\nstart n4")).slides
-    assert slide.need == Need(line=2)
+    assert slide.need == ClusterSpec(line=2)
     assert slide.cues[0].steps == (Act("start", ("n4",), 3),)
     (slide,) = read(fenced("cue", "start nodes=9")).slides
-    assert (slide.need, slide.cues) == (Need(nodes=9, line=2), ())
+    assert (slide.need, slide.cues) == (ClusterSpec(nodes=9, line=2), ())
 
 
 def test_incremental_list_items_get_consecutive_steps() -> None:
@@ -255,7 +255,7 @@ def test_flags_and_settings_of_a_slide_are_kept() -> None:
         "<!-- jump_to_middle -->\n<!-- skip_slide -->\nx\n<!-- speaker_note: one -->\n"
         "<!-- speaker_note: two -->\n<!--\ntalk: {question: 5,\n  appendix: true}\n-->\n"
     ).slides
-    assert (slide.middle, slide.still, slide.question, slide.appendix) == (True, True, 5, True)
+    assert (slide.centred, slide.skipped, slide.question, slide.appendix) == (True, True, 5, True)
     assert slide.notes == "one\ntwo"
 
 

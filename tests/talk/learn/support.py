@@ -93,9 +93,9 @@ def run_command(*arguments: str) -> int:
 class SlowBackend(SimulatedLessonBackend):
     """A simulation that leaves CPU time for the app."""
 
-    async def pass_time(self, us: int) -> None:
+    async def pass_time(self, duration_us: int) -> None:
         await asyncio.sleep(0.01)
-        await super().pass_time(us)
+        await super().pass_time(duration_us)
 
 
 class Reader:
@@ -117,12 +117,14 @@ class Reader:
                 await asyncio.sleep(0.02)
 
     async def press(self, *keys: str) -> None:
-        """Press keys, and wait until the lesson needs the reader again."""
+        """Press keys, and wait until the lesson expects input again."""
         app = self.app
         for key in keys:
             handled = asyncio.Event()
             app.post_message(Key(key, key if len(key) == 1 else None))
-            for _ in range(3):  # The key passes through the screen before it returns to the app.
+            for _ in range(
+                3
+            ):  # Textual routes the key event through the screen before the app handles it.
                 handled.clear()
                 app.screen.call_later(app.call_later, handled.set)
                 await handled.wait()
@@ -135,7 +137,7 @@ class Reader:
 
 @asynccontextmanager
 async def tutorial(progress: Path) -> AsyncGenerator[Reader]:
-    """Open the list of a tutorial that contains the short lesson."""
+    """Open the lesson menu of a tutorial that contains the short lesson."""
     completed = CompletedLessons(progress)
     app = TutorialApp(
         [short_lesson()], None, lambda: SlowBackend(1), completed, AppearanceOptions()

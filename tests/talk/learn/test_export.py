@@ -38,7 +38,7 @@ def test_exported_page_links_only_to_itself(tmp_path: Path) -> None:
 async def test_page_plays_a_step_at_desktop_and_phone_widths(tmp_path: Path) -> None:
     library, path = ClipLibrary(), tmp_path / "page.html"
     recorded = await record_lesson(short_lesson(), SimulatedLessonBackend(1), library, 1)
-    await asyncio.to_thread(path.write_text, render_page([recorded], library, real=False))
+    await asyncio.to_thread(path.write_text, render_page([recorded], library, real_processes=False))
     step = "document.getElementById('lesson-1-2')"
     async with chromium(tmp_path) as browser:
         for size, phone in (((1280, 800), False), ((390, 844), True)):

@@ -1,4 +1,4 @@
-"""Tests of lesson files, export paths and progress files as users leave them."""
+"""Tests of lesson files, export paths and progress files in unusual or damaged states."""
 
 from __future__ import annotations
 

@@ -5,21 +5,21 @@ from __future__ import annotations
 import pytest
 
 from cluster.experiments.overlay.simulation import broadcast_traces
-from talk.deck.model import Live
+from talk.deck.model import Diagram
 from talk.deck.vocabulary import LIVES, WAVES
-from talk.pictures.animations import KIND, FilmPlayer
+from talk.pictures.animations import KIND, AnimationPlayer
 from talk.pictures.overlay import DRAWN_US, PARTS, paint_mesh
-from talk.pictures.slide import Playing, render_diagram
+from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_known_roles
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
-CALM, ROUND, RING = Live(KIND, "calm"), Live(KIND), Live("ring")
+CALM, ROUND, RING = Diagram(KIND, "calm"), Diagram(KIND), Diagram("ring")
 SCENE = Scene(view=ClusterView(), now=0)
 
 
-def said(live: Live, playing: Playing) -> str:
+def said(live: Diagram, playing: DiagramData) -> str:
     return "\n".join(render_diagram(live, SCENE, playing, 100, 30).lines())
 
 
@@ -29,25 +29,25 @@ def test_deck_wave_names_match_the_simulated_waves() -> None:
 
 
 def test_animation_clock_runs_pauses_and_resets() -> None:
-    screening = FilmPlayer(1)
+    screening = AnimationPlayer(1)
     screening.film = broadcast_traces(1, 30)
-    assert screening.shown_us(CALM, 10.0, frozen=False) == 0
-    assert screening.shown_us(CALM, 10.5, frozen=False) == 500_000
-    assert screening.shown_us(CALM, 12.0, frozen=True) == 500_000
-    assert screening.shown_us(CALM, 12.5, frozen=False) == 1_000_000
-    assert screening.shown_us(RING, 13.0, frozen=False) == 0
-    assert screening.shown_us(CALM, 14.0, frozen=False) == 0
-    assert screening.shown_us(ROUND, 15.0, frozen=False) == 0
+    assert screening.playback_us(CALM, 10.0, frozen=False) == 0
+    assert screening.playback_us(CALM, 10.5, frozen=False) == 500_000
+    assert screening.playback_us(CALM, 12.0, frozen=True) == 500_000
+    assert screening.playback_us(CALM, 12.5, frozen=False) == 1_000_000
+    assert screening.playback_us(RING, 13.0, frozen=False) == 0
+    assert screening.playback_us(CALM, 14.0, frozen=False) == 0
+    assert screening.playback_us(ROUND, 15.0, frozen=False) == 0
 
 
 @pytest.mark.wording
 def test_full_mesh_is_drawn_completely_without_a_simulation() -> None:
-    mesh = Live(KIND, "mesh")
-    screening = FilmPlayer(1)
-    assert screening.shown_us(mesh, 1.0, frozen=False) == 0
-    assert screening.shown_us(mesh, 4.0, frozen=False) == 3_000_000
-    assert "499 links per peer" in said(mesh, Playing(film_us=3_000_000))
-    full = render_diagram(mesh, SCENE, Playing(film_us=DRAWN_US), 100, 30)
+    mesh = Diagram(KIND, "mesh")
+    screening = AnimationPlayer(1)
+    assert screening.playback_us(mesh, 1.0, frozen=False) == 0
+    assert screening.playback_us(mesh, 4.0, frozen=False) == 3_000_000
+    assert "499 links per peer" in said(mesh, DiagramData(playback_us=3_000_000))
+    full = render_diagram(mesh, SCENE, DiagramData(playback_us=DRAWN_US), 100, 30)
     text = "\n".join(full.lines())
     assert "999 links per peer" in text
     assert "499,500" in text
@@ -66,19 +66,19 @@ def test_a_full_mesh_fits_every_size() -> None:
 
 @pytest.mark.wording
 def test_wave_does_not_start_before_its_animation_is_ready() -> None:
-    screening = FilmPlayer(1)
-    assert screening.shown_us(CALM, 1.0, frozen=False) == 0
-    assert screening.shown_us(CALM, 2.0, frozen=False) == 0
-    assert "simulating" in said(CALM, Playing())
+    screening = AnimationPlayer(1)
+    assert screening.playback_us(CALM, 1.0, frozen=False) == 0
+    assert screening.playback_us(CALM, 2.0, frozen=False) == 0
+    assert "simulating" in said(CALM, DiagramData())
     screening.film = broadcast_traces(1, 30)
-    assert screening.shown_us(CALM, 9.0, frozen=False) == 0
+    assert screening.playback_us(CALM, 9.0, frozen=False) == 0
 
 
 @pytest.mark.wording
 def test_named_wave_stops_at_its_end_and_the_default_loops() -> None:
     timeline = broadcast_traces(1, 30)
     late = 10_000_000
-    assert "Broadcast tree" in said(CALM, Playing(film=timeline, film_us=late))
-    assert "30 of 30 reached" in said(CALM, Playing(film=timeline, film_us=late))
-    assert "Flooding" in said(ROUND, Playing(film=timeline, film_us=0))
-    assert "Broadcast tree" in said(ROUND, Playing(film=timeline, film_us=late))
+    assert "Broadcast tree" in said(CALM, DiagramData(traces=timeline, playback_us=late))
+    assert "30 of 30 reached" in said(CALM, DiagramData(traces=timeline, playback_us=late))
+    assert "Flooding" in said(ROUND, DiagramData(traces=timeline, playback_us=0))
+    assert "Broadcast tree" in said(ROUND, DiagramData(traces=timeline, playback_us=late))

@@ -34,7 +34,7 @@ from tui.view.model import LAB, ClusterSample, ClusterView
 
 
 def on(frame: Frame, ground: str) -> str:
-    """Return the text on this background, row by row."""
+    """Return the text of the cells that have the given background colour, row by row."""
     rows = (
         "".join(c if ink_at(i).bg == ground else " " for c, i in zip(chars, inks, strict=True))
         for chars, inks in zip(frame.chars, frame.inks, strict=True)

@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS, PairRecord, play
-from talk.deck.model import Live
-from talk.pictures.big_font import large
+from talk.deck.model import Diagram
+from talk.pictures.big_font import render_large_text
 from talk.pictures.pair import paint_pair
-from talk.pictures.slide import Playing, render_diagram
+from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.draw.pair_picture import shared_figures, unshared_figures
 from tui.scene import Scene
@@ -30,7 +30,7 @@ def played(name: str) -> tuple[PairRecord, tuple[str, ...]]:
 
 def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str:
     record = played(name)[0]
-    frame = paint_pair(PAIRS[name], width, height, record=record, claimed=claimed)
+    frame = paint_pair(PAIRS[name], width, height, record=record, hide_failures=claimed)
     return "\n".join(frame.lines())
 
 
@@ -46,13 +46,13 @@ def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> 
 @pytest.mark.wording
 def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     said = played("two-masters")[1]
-    frame = paint_pair(PAIRS["two-masters"], 74, 14, said=said[:5])
+    frame = paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=said[:5])
     assert_golden("pair-playing-74x14", frame)
     text = "\n".join(frame.lines())
     assert "wrong way  all nodes follow master n1" in text
     assert "right way" not in text
     assert "✕" not in text.split("\n", 2)[2], "the outcome is not known yet"
-    late = "\n".join(paint_pair(PAIRS["two-masters"], 74, 14, said=said).lines())
+    late = "\n".join(paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=said).lines())
     assert said[-1].removeprefix("right way: ") in late, "the newest step is always shown"
 
 
@@ -111,7 +111,7 @@ def test_key_figures_are_large_if_the_slide_shows_the_claims(
     assert len(slabs) == asked
     names = [both.name for both in shared_figures(record)[:2]]
     assert [name for name in names if name in lines] == names[:asked]
-    lost = "\n".join(large(f"{record.wrong[0].value:.0f}", 40, 3) or [])
+    lost = "\n".join(render_large_text(f"{record.wrong[0].value:.0f}", 40, 3) or [])
     assert all(row.rstrip() in "\n".join(lines) for row in lost.split("\n") if asked)
     if not asked:
         assert any(line.endswith("writes") and "█" in line for line in lines), "small bars instead"
@@ -122,7 +122,9 @@ def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
     record, said = played(name)
     for width, height in ((1, 1), (9, 30), (20, 3), (56, 6), (91, 9), (92, 9), (200, 60)):
         for known in (None, record):
-            frame = paint_pair(PAIRS[name], width, height, record=known, said=said, glyphs="ascii")
+            frame = paint_pair(
+                PAIRS[name], width, height, record=known, progress_lines=said, glyphs="ascii"
+            )
             assert (len(frame.chars), len(frame.chars[0])) == (height, width)
             assert all(line.isascii() for line in frame.lines())
             assert_known_roles(frame)
@@ -134,7 +136,11 @@ def test_stage_renders_the_pair_picture() -> None:
     scene = Scene(view=ClusterView(), now=0)
     text = "\n".join(
         render_diagram(
-            Live("pair", "two-masters"), scene, Playing(played={"two-masters": record}), 90, 30
+            Diagram("pair", "two-masters"),
+            scene,
+            DiagramData(pair_records={"two-masters": record}),
+            90,
+            30,
         ).lines()
     )
     assert PAIRS["two-masters"].do in text

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.facts import WorkloadCounted
-from talk.pictures.big_font import large
+from talk.pictures.big_font import render_large_text
 from talk.pictures.phone import CHOICES, GOT_IT, WORD, paint_phone
 
 
@@ -19,7 +19,9 @@ def test_phone_shows_the_number_of_audited_answers(width: int, height: int) -> N
     text = "\n".join(paint_phone(load, width, height).lines())
     assert "lost, of 1,000 answers read back" in text
     assert GOT_IT in text
-    assert all(row.rstrip() in text for row in large("0", 60, WORD) or ["nothing is drawn"])
+    assert all(
+        row.rstrip() in text for row in render_large_text("0", 60, WORD) or ["nothing is drawn"]
+    )
     before = "\n".join(paint_phone(None, width, height).lines())
     assert "answers" not in before
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from talk.deck.model import Live
-from talk.pictures.animations import FilmPlayer
+from talk.deck.model import Diagram
+from talk.pictures.animations import AnimationPlayer
 from talk.pictures.appendix import CODE_MIN, QUIZ_ANIMATION_US, excerpts, paint_quiz, simulate_quiz
-from talk.pictures.slide import Playing, render_diagram
+from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.scene import Scene
 from tui.view.model import ClusterView
@@ -24,7 +24,7 @@ def test_midpoint_matches_the_golden_frame(width: int, height: int) -> None:
 
 @pytest.mark.wording
 def test_each_code_excerpt_fits_its_column() -> None:
-    assert len(excerpts()) == len(QUIZ.ways)
+    assert len(excerpts()) == len(QUIZ.variants)
     for lines in excerpts():
         assert 5 <= len(lines) <= 11
         assert lines[0].startswith("def heart(")
@@ -40,13 +40,15 @@ def test_all_three_implementations_end_with_the_right_score() -> None:
     )
     assert end == later
     text = "\n".join(end)
-    assert text.count(f"{QUIZ.bare.given} of {QUIZ.bare.given}") == 3
-    assert all(f"{way.title} ✓" in text for way in QUIZ.ways)
-    assert f"✕ unsynchronized: {QUIZ.bare.lost} of {QUIZ.bare.given} points lost" in text
+    assert text.count(f"{QUIZ.unguarded.submitted} of {QUIZ.unguarded.submitted}") == 3
+    assert all(f"{way.title} ✓" in text for way in QUIZ.variants)
+    assert (
+        f"✕ unsynchronized: {QUIZ.unguarded.lost} of {QUIZ.unguarded.submitted} points lost" in text
+    )
 
 
 def test_points_only_grow() -> None:
-    for way in QUIZ.ways:
+    for way in QUIZ.variants:
         totals = [moment.board.total for moment in way.moments]
         assert totals == sorted(totals)
 
@@ -64,12 +66,12 @@ def test_picture_renders_at_any_size(glyphs: str) -> None:
 
 @pytest.mark.wording
 def test_stage_animates_the_quiz_picture() -> None:
-    live, scene = Live("quiz"), Scene(view=ClusterView(), now=0)
-    screening = FilmPlayer(7)
+    live, scene = Diagram("quiz"), Scene(view=ClusterView(), now=0)
+    screening = AnimationPlayer(7)
     seen: list[str] = []
     for second in range(3):
-        shown_us = screening.shown_us(live, 100.0 + second, frozen=False)
-        playing = Playing(film_us=shown_us, seed=7)
+        shown_us = screening.playback_us(live, 100.0 + second, frozen=False)
+        playing = DiagramData(playback_us=shown_us, seed=7)
         seen.append("\n".join(render_diagram(live, scene, playing, 90, 20).lines()))
     assert len(set(seen)) == 3
     assert "one room" in seen[0]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from talk.deck.model import DeckError, Live
+from talk.deck.model import DeckError, Diagram
 from talk.deck.vocabulary import STOPS
 from talk.pictures.bars import parse_bars
-from talk.pictures.slide import Playing, render_diagram, source_label
+from talk.pictures.slide import DiagramData, render_diagram, source_label
 from tests.talk.deck.writing import fenced, read
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import Frame, ink_at
@@ -18,9 +18,9 @@ PARTS = ("Basis", "Start", "Challenges", "Evolution", "Today", "Next", "Question
 
 
 def draw(words: str, width: int = 74, height: int = 15) -> Frame:
-    (live,) = read(fenced("live", words)).slides[0].lives
+    (live,) = read(fenced("live", words)).slides[0].diagrams
     scene = Scene(view=ClusterView(), now=0)
-    return render_diagram(live, scene, Playing(parts=PARTS, part=3), width, height)
+    return render_diagram(live, scene, DiagramData(parts=PARTS, part=3), width, height)
 
 
 def text_on(frame: Frame, background: str) -> list[str]:
@@ -81,7 +81,7 @@ def test_invalid_arguments_are_rejected(words: str) -> None:
 
 @pytest.mark.wording
 def test_source_distinguishes_the_model_from_beam_nodes() -> None:
-    assert source_label(Live("matrix"), "recorded") == "Python model · recorded"
-    assert source_label(Live("pair", "modulo"), "recorded") == "Python model · simulated"
-    assert source_label(Live("beam", "rooms"), "recorded") == "Real BEAM nodes"
-    assert source_label(Live("beam"), "", recorded=True) == "Real BEAM nodes · recorded"
+    assert source_label(Diagram("matrix"), "recorded") == "Python model · recorded"
+    assert source_label(Diagram("pair", "modulo"), "recorded") == "Python model · simulated"
+    assert source_label(Diagram("beam", "rooms"), "recorded") == "Real BEAM nodes"
+    assert source_label(Diagram("beam"), "", recorded=True) == "Real BEAM nodes · recorded"

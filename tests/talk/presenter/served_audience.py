@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp import ClientSession, ClientWebSocketResponse, WSMsgType
 
-from talk.presenter.audience_page import HallPage
+from talk.presenter.audience_page import AudiencePage
 from tui.draw.frame import Frame
 from tui.draw.themes import Palette
 
@@ -33,10 +33,10 @@ class Easel:
 
 
 @asynccontextmanager
-async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[HallPage, Easel]]:
+async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[AudiencePage, Easel]]:
     """Serve the audience page, and update it on every tick."""
     easel = Easel()
-    page_server = HallPage(easel, host, 0)
+    page_server = AudiencePage(easel, host, 0)
     await page_server.start()
 
     async def run() -> None:
@@ -56,7 +56,7 @@ async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[HallPage, Easel
         await page_server.stop()
 
 
-def local(page_server: HallPage) -> str:
+def local(page_server: AudiencePage) -> str:
     """Return the page's loopback URL, with a trailing slash."""
     return f"http://127.0.0.1:{page_server.address.rsplit(':', 1)[1]}"
 

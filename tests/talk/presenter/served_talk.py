@@ -89,7 +89,7 @@ def _nothing(path: str) -> str:
 
 
 class Hand:
-    """The presenter controls of a stage, without the stage."""
+    """A fake of the stage app that handles only the presenter's key presses."""
 
     def __init__(self, performance: Performance) -> None:
         self.performance = performance
@@ -108,7 +108,7 @@ class Hand:
             case "go":
                 self.performance.go_to(slide - 1)
             case "again":
-                self.performance.again()
+                self.performance.restart_slide()
             case "still":
                 self.stilled = not self.stilled
             case "black":

@@ -8,15 +8,15 @@ from contextlib import AsyncExitStack
 import pytest
 from aiohttp import ClientSession, TCPConnector, WSServerHandshakeError
 
-from talk.presenter.audience_page import HallPage
+from talk.presenter.audience_page import AudiencePage
 from talk.presenter.audience_server import VIEWS_MAX
 from tests.talk.presenter.served_audience import WITHIN_S, Easel, local, looking, shown
 from tui.web.dashboard_page import ServeError
 
 
-async def watched(page_server: HallPage, *, by_anybody: bool) -> None:
+async def watched(page_server: AudiencePage, *, by_anybody: bool) -> None:
     async with asyncio.timeout(WITHIN_S):
-        while page_server.watched != by_anybody:  # noqa: ASYNC110
+        while page_server.has_viewers != by_anybody:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 
 
@@ -45,12 +45,12 @@ async def test_all_viewers_see_the_current_frame() -> None:
 
 async def test_updates_pause_without_viewers_and_resume_on_reconnect() -> None:
     async with shown() as (page_server, easel), ClientSession() as session:
-        assert not page_server.watched
+        assert not page_server.has_viewers
         for text in ("first", "second"):
             async with looking(session, local(page_server)) as page:
                 easel.paint(text)
                 await page.until(text)
-                assert page_server.watched
+                assert page_server.has_viewers
             await watched(page_server, by_anybody=False)
 
 
@@ -126,7 +126,7 @@ async def test_viewers_are_disconnected_when_the_stage_stops() -> None:
 async def test_port_in_use_raises_a_serve_error() -> None:
     async with shown() as (page_server, _):
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
-        second = HallPage(Easel(), "127.0.0.1", port)
+        second = AudiencePage(Easel(), "127.0.0.1", port)
         with pytest.raises(ServeError, match=f"127.0.0.1:{port}"):
             await second.start()
 
@@ -137,4 +137,4 @@ async def test_announcement_and_bind_error_have_this_wording() -> None:
         assert page_server.announcement.startswith("anyone on this machine can watch at http://")
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))
         with pytest.raises(ServeError, match="cannot start the web server at"):
-            await HallPage(Easel(), "127.0.0.1", port).start()
+            await AudiencePage(Easel(), "127.0.0.1", port).start()

@@ -40,8 +40,8 @@ async def test_state_has_the_notes_the_content_and_the_next_slide() -> None:
             ("So nobody can announce it.", False),
         ]
         assert moment.live == "matrix"
-        assert moment.following is not None
-        assert (moment.following.number, moment.following.title) == (3, RUMOUR)
+        assert moment.next_slide is not None
+        assert (moment.next_slide.number, moment.next_slide.title) == (3, RUMOUR)
         await talk.press("next")
         assert all(said.shown for said in talk.moment().words)
 
@@ -71,7 +71,7 @@ async def test_space_hint_predicts_the_next_action() -> None:
         await talk.press("next")
         await talk.press("next")
         assert talk.moment().number == 4
-        assert talk.moment().following is None
+        assert talk.moment().next_slide is None
 
 
 async def test_cue_steps_report_their_start_duration_and_limit() -> None:
@@ -81,19 +81,19 @@ async def test_cue_steps_report_their_start_duration_and_limit() -> None:
         cues = talk.moment().cues
         assert [line.state for line in cues] == ["next", "then", "then", "then", "then"]
         assert cues[0].text == "kill n3"
-        assert cues[1].said.endswith(" 10 s")
+        assert cues[1].detail.endswith(" 10 s")
         await talk.press("next")
         await talk.press("next")
         await talk.pass_time(SECOND // 2)
         cues = talk.moment().cues
         assert [line.state for line in cues] == ["done", "now", "next", "then", "then"]
-        assert re.findall(r"[\d.]+ s", cues[1].said) == ["0.6 s", "10 s"]
+        assert re.findall(r"[\d.]+ s", cues[1].detail) == ["0.6 s", "10 s"]
         assert cues[0].at_s == pytest.approx(2.05, abs=0.2)
         await talk.pass_time(2 * SECOND)
         cues = talk.moment().cues
-        took = float(cues[1].said.split()[0])
+        took = float(cues[1].detail.split()[0])
         assert 0.3 < took < 2.0, cues[1]
-        assert cues[1].said.endswith(" 10 s")
+        assert cues[1].detail.endswith(" 10 s")
         assert cues[2].state == "now"
 
 
@@ -105,7 +105,7 @@ async def test_abandoned_wait_is_marked_as_skipped() -> None:
             await talk.press("next")
         cues = talk.moment().cues
         assert cues[1].state == "skipped"
-        assert cues[1].said
+        assert cues[1].detail
         assert [line.state for line in cues[2:5]] == ["skipped"] * 3
         assert cues[5].state == "now", "the other cue still waits"
 
@@ -144,7 +144,7 @@ async def test_the_timer_begins_with_the_second_slide() -> None:
     async with presented() as talk:
         talk.wait(60)
         clocks = talk.moment().clocks
-        assert (clocks.running, clocks.elapsed_s, clocks.against) == (False, 0, "")
+        assert (clocks.running, clocks.elapsed_s, clocks.baseline) == (False, 0, "")
         await talk.press("next")
         talk.wait(20)
         clocks = talk.moment().clocks
@@ -165,7 +165,7 @@ async def test_pace_compares_elapsed_time_with_the_slide_plans() -> None:
         assert talk.moment().clocks.behind_s == 0, "the slide has a plan of two minutes"
         await talk.press("go", 4)
         assert talk.moment().clocks.behind_s == pytest.approx(-110, abs=1)
-        assert talk.moment().clocks.against == "plan"
+        assert talk.moment().clocks.baseline == "plan"
 
 
 async def test_skipped_slides_do_not_count_as_time_ahead() -> None:
@@ -173,15 +173,15 @@ async def test_skipped_slides_do_not_count_as_time_ahead() -> None:
         await talk.press("go", 3)
         talk.wait(100)
         clocks = talk.moment().clocks
-        assert (clocks.behind_s, clocks.against) == (0, "plan")
+        assert (clocks.behind_s, clocks.baseline) == (0, "plan")
         assert clocks.total_s == 600 - 60, "the total excludes skipped slides"
         talk.wait(40)
         assert talk.moment().clocks.behind_s == pytest.approx(20, abs=1)
         await talk.press("go", 4)
         assert talk.moment().clocks.behind_s == 0
-        assert talk.moment().clocks.here == pytest.approx(120 / 540, abs=0.01)
+        assert talk.moment().clocks.plan_share == pytest.approx(120 / 540, abs=0.01)
         await talk.press("go", 2)
-        assert 0 <= talk.moment().clocks.here <= talk.moment().clocks.due
+        assert 0 <= talk.moment().clocks.plan_share <= talk.moment().clocks.time_share
 
 
 async def test_pace_uses_rehearsal_medians_if_available() -> None:
@@ -189,25 +189,25 @@ async def test_pace_uses_rehearsal_medians_if_available() -> None:
         await talk.press("next")
         talk.wait(50)
         clocks = talk.moment().clocks
-        assert clocks.against == "rehearsal"
+        assert clocks.baseline == "rehearsal"
         assert clocks.behind_s == pytest.approx(10, abs=1)
         await talk.press("go", 4)
-        assert talk.moment().clocks.against == "plan", "the last slide was never rehearsed"
+        assert talk.moment().clocks.baseline == "plan", "the last slide was never rehearsed"
 
 
 async def test_recovery_options_reflect_what_is_available() -> None:
     async with presented() as talk:
-        ways = {way.key: way for way in talk.moment().ways}
+        ways = {way.key: way for way in talk.moment().fallbacks}
         assert list(ways) == ["R", "N", "S", "B"]
-        assert not ways["R"].can, "this deck names no recording"
-        assert not ways["S"].can, "nothing live is on the first slide"
+        assert not ways["R"].available, "this deck names no recording"
+        assert not ways["S"].available, "nothing live is on the first slide"
         await talk.press("next")
-        assert {way.key for way in talk.moment().ways if way.can} == {"N", "S", "B"}
+        assert {way.key for way in talk.moment().fallbacks if way.available} == {"N", "S", "B"}
         await talk.press("still")
         await talk.press("black")
         assert len(talk.moment().states) == 2
         assert "black" in talk.moment().states
-        assert {way.key: way.text for way in talk.moment().ways}["S"] != ways["S"].text
+        assert {way.key: way.text for way in talk.moment().fallbacks}["S"] != ways["S"].text
 
 
 async def test_state_round_trips_through_json() -> None:
@@ -261,10 +261,10 @@ async def test_presenter_hints_have_this_wording() -> None:
         assert "press twice to skip" in hints[3]
         await talk.pass_time(3 * SECOND)
         assert talk.moment().space == "continue: freeze the diagram"
-        assert talk.moment().cues[1].said.endswith("s, limit 10 s")
-        assert talk.moment().cues[2].said == "press space"
+        assert talk.moment().cues[1].detail.endswith("s, limit 10 s")
+        assert talk.moment().cues[2].detail == "press space"
         await talk.press("still")
         assert talk.moment().states == ("diagram hidden",)
-        assert "show the diagram" in [way.text for way in talk.moment().ways]
+        assert "show the diagram" in [way.text for way in talk.moment().fallbacks]
         await talk.press("go", 4)
         assert talk.moment().space == "no effect on the last slide"

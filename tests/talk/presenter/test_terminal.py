@@ -101,7 +101,7 @@ async def test_long_notes_fill_most_of_the_view(width: int, height: int, rows: i
 async def test_ascii_pictures_are_ascii() -> None:
     async with presented() as talk:
         await at_work(talk)
-        moment = replace(talk.moment(), caption="", words=(), following=None)
+        moment = replace(talk.moment(), caption="", words=(), next_slide=None)
         for width, height in SIZES:
             frame = paint(talk.programme, moment, replace(LOOKS, glyphs="ascii"), width, height)
             odd = {char for row in frame.chars for char in row if ord(char) > 127}

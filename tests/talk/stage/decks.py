@@ -1,11 +1,11 @@
-"""Deck builders and a fake environment that records and answers the director's orders."""
+"""Deck builders and a fake environment that records and completes the director's commands."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from cluster.config import MS, SECOND
-from talk.deck.model import Act, Cue, Deck, Live, Need, Predicate, Slide, Step, Trigger
+from talk.deck.model import Act, ClusterSpec, Cue, Deck, Diagram, Predicate, Slide, Step, Trigger
 from talk.stage.director import Director, FallBack, Order, Perform, Prepare, StageMoment
 
 KEY = Trigger("key")
@@ -17,11 +17,11 @@ def deck(*slides: Slide) -> Deck:
 
 
 def slide(
-    number: int, *cues: Cue, steps: int = 0, need: Need | None = None, live: bool = False
+    number: int, *cues: Cue, steps: int = 0, need: ClusterSpec | None = None, live: bool = False
 ) -> Slide:
-    """One slide."""
-    lives = (Live("matrix"),) if live else ()
-    return Slide(number, f"slide {number}", steps=steps, cues=cues, need=need, lives=lives)
+    """Return a slide with the given cues."""
+    lives = (Diagram("matrix"),) if live else ()
+    return Slide(number, f"slide {number}", steps=steps, cues=cues, need=need, diagrams=lives)
 
 
 def cue(*steps: Step, on: Trigger | None = None, alias: str = "") -> Cue:
@@ -35,10 +35,10 @@ def so(name: str) -> Predicate:
 
 
 class Board:
-    """A director with a fake clock, a set of true predicates and a record of its orders."""
+    """A director with a fake clock, a set of true predicates and a log of its commands."""
 
     def __init__(self, told: Deck, *, alone: bool = False) -> None:
-        self.director = Director(told, alone=alone)
+        self.director = Director(told, unattended=alone)
         self.now = 1_000 * SECOND
         self.true: set[str] = set()
         self.orders: list[Order] = []
@@ -47,7 +47,7 @@ class Board:
 
     @property
     def moment(self) -> StageMoment:
-        """The current moment."""
+        """The director's input: the current time and the conditions that are true."""
         return StageMoment(
             self.now,
             lambda predicate: predicate.measure in self.true,
@@ -56,7 +56,7 @@ class Board:
         )
 
     def take(self, orders: Sequence[Order]) -> None:
-        """Record the orders."""
+        """Record the commands that the director returned."""
         self.orders += orders
 
     def go(self, place: int = 0) -> None:
@@ -73,7 +73,7 @@ class Board:
 
     def again(self) -> None:
         """Restart the slide with a new cluster."""
-        self.take(self.director.again(self.moment))
+        self.take(self.director.restart_slide(self.moment))
 
     def passes(self, us: int = 40 * MS) -> None:
         """Advance the clock."""
@@ -82,7 +82,7 @@ class Board:
 
     def prepared(self, trouble: str = "") -> None:
         """Report that the cluster is ready."""
-        self.take(self.director.prepared(self.moment, trouble))
+        self.take(self.director.on_prepared(self.moment, trouble))
 
     def did(self, *, done: bool = True, said: str = "did it") -> None:
         """Complete the oldest pending action."""
@@ -91,10 +91,10 @@ class Board:
             for number, run in enumerate(self.director.runs)
             if run.state == "running" and isinstance(run.step, Act)
         )
-        self.take(self.director.on_action_result(run, self.moment, said, done=done))
+        self.take(self.director.on_action_result(run, self.moment, said, succeeded=done))
 
     def obey(self) -> None:
-        """Answer all pending orders."""
+        """Complete all pending cluster preparations and actions."""
         for _ in range(100):
             if self.director.preparing:
                 self.prepared()
@@ -111,13 +111,13 @@ class Board:
 
     @property
     def prepares(self) -> list[Prepare]:
-        """The requests for a cluster."""
+        """The director's requests to prepare a cluster."""
         return [order for order in self.orders if isinstance(order, Prepare)]
 
     @property
     def fallbacks(self) -> list[str]:
         """The reasons for falling back to the recording."""
-        return [order.why for order in self.orders if isinstance(order, FallBack)]
+        return [order.reason for order in self.orders if isinstance(order, FallBack)]
 
     @property
     def states(self) -> list[str]:

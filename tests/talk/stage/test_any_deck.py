@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from talk.deck.model import (
     Act,
+    ClusterSpec,
     Cue,
     Deck,
+    Diagram,
     Freeze,
     Hold,
-    Live,
-    Need,
     Say,
     Show,
     Sleep,
@@ -36,7 +36,7 @@ STEPS: st.SearchStrategy[Step] = st.one_of(
     st.builds(Wait, PREDICATES, TIMES, st.booleans()),
     st.just(Hold()),
     st.builds(Say, st.sampled_from(NAMES)),
-    st.just(Show(Live("ring"))),
+    st.just(Show(Diagram("ring"))),
     st.builds(Freeze, st.booleans()),
     st.builds(Sleep, TIMES),
 )
@@ -47,13 +47,13 @@ TRIGGERS = st.one_of(
     st.builds(Trigger, st.just("at"), st.just(0), PREDICATES),
 )
 CUES = st.builds(Cue, TRIGGERS, st.lists(STEPS, max_size=6).map(tuple), st.sampled_from(("", "x")))
-NEEDS = st.none() | st.builds(Need, nodes=st.integers(1, 3), fresh=st.booleans())
+NEEDS = st.none() | st.builds(ClusterSpec, nodes=st.integers(1, 3), fresh=st.booleans())
 SLIDES = st.builds(
     Slide,
     st.just(0),
     steps=st.integers(0, 3),
     cues=st.lists(CUES, max_size=3).map(tuple),
-    lives=st.sampled_from(((), (Live("matrix"),))),
+    diagrams=st.sampled_from(((), (Diagram("matrix"),))),
     need=NEEDS,
     question=st.sampled_from((0, 0, 0, 1)),
     appendix=st.sampled_from((False, False, True)),
@@ -95,7 +95,7 @@ def at_the_end(board: Board) -> bool:
 
 
 def walk(board: Board) -> set[int]:
-    """Press space and answer orders until the end, and return the visited slide numbers."""
+    """Run the talk to its end with the space bar, and return the visited slide numbers."""
     most = presses(board.director.deck)
     seen = {board.director.slide.number}
     for _ in range(most):
@@ -110,7 +110,7 @@ def walk(board: Board) -> set[int]:
 
 @given(DECKS, st.sets(st.sampled_from(NAMES)))
 def test_space_visits_every_slide_of_the_main_sequence(deck: Deck, true: set[str]) -> None:
-    way = {s.number for s in deck.slides if not (s.still or s.question or s.appendix)}
+    way = {s.number for s in deck.slides if not (s.skipped or s.question or s.appendix)}
     board = Board(deck)
     board.true = true
     board.go()
@@ -135,7 +135,7 @@ def test_returning_to_a_slide_runs_no_action_before_a_key(
 ) -> None:
     board = Board(deck)
     board.true = set(NAMES)
-    board.take(board.director.go_to(place, board.moment, back=True))
+    board.take(board.director.go_to(place, board.moment, returning=True))
     for _ in range(looks):
         if board.director.preparing:
             board.prepared()

@@ -41,18 +41,20 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
     seconds = [0.0]
     app = stage(lambda: seconds[0])
     app.performance.director.preparing = True
-    assert not app.stage_scene().making, "a reused cluster is ready immediately"
+    assert not app.stage_scene().slow_start, "a reused cluster is ready immediately"
     seconds[0] = 1.0
-    assert app.stage_scene().making
+    assert app.stage_scene().slow_start
     app.performance.director.preparing = False
-    assert not app.stage_scene().making
+    assert not app.stage_scene().slow_start
 
 
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     deck = open_deck(str(BUNDLED_DECK), measures=MEASURES, pairs=frozenset(PAIRS))
-    place = next(i for i, s in enumerate(deck.slides) if s.lives and s.lives[0].kind == "sequence")
-    backend = open_recording(Path(BUNDLED_DECK).with_suffix(".rec"), deck, real=False)
-    performance, seconds = Performance(deck, backend, alone=True), [0.0]
+    place = next(
+        i for i, s in enumerate(deck.slides) if s.diagrams and s.diagrams[0].kind == "sequence"
+    )
+    backend = open_recording(Path(BUNDLED_DECK).with_suffix(".rec"), deck, real_time=False)
+    performance, seconds = Performance(deck, backend, unattended=True), [0.0]
     app = StageApp(performance, StageOptions(), {}, lambda: seconds[0])
     try:
         performance.go_to(place)

@@ -50,7 +50,7 @@ async def test_beam_nodes_execute_commands() -> None:
         await cluster.wait_for_detection()
         kill = cluster.result.kill
         assert kill is not None
-        assert (kill.known, kill.names) == (True, ("n1", "n2"))
+        assert (kill.known, kill.survivors) == (True, ("n1", "n2"))
         assert kill.after_s < 10, "a closed socket is detected without ticks"
         assert check_rooms(cluster.view, cluster.now).total == 12
         assert not cluster.result.recorded

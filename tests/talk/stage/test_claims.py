@@ -13,7 +13,7 @@ from cluster.membership.members import NodeId
 from cluster.rooms.behaviour import Token
 from talk.deck.model import ALL, DeckClaim, Predicate, Relation, Slide, When
 from talk.stage.claims import (
-    Judgement,
+    ClaimResult,
     SlideClaims,
     claim_document,
     describe_predicate,
@@ -42,74 +42,81 @@ def claim(
     return DeckClaim("rooms crash", predicate, when, alias, within_us)
 
 
-def docket(*claims: DeckClaim) -> SlideClaims:
+def slide_claims(*claims: DeckClaim) -> SlideClaims:
     return SlideClaims(Slide(1, claims=claims), VIEW, BEGAN)
 
 
-# A beat has the time since the previous beat, the number of crashes and the slowdown factor.
-BEATS = st.lists(
+# Each tick is (time since the previous tick, number of room crashes, slowdown factor).
+TICKS = st.lists(
     st.tuples(st.integers(1, 3_000), st.integers(0, 3), st.sampled_from((1.0, 1.0, 2.5))),
     max_size=20,
 )
 
 
-def told(docket: SlideClaims, beats: list[tuple[int, int, float]]) -> list[Judgement]:
-    """Return the judgement of the first claim after each beat."""
+def results_per_tick(
+    slide_claims: SlideClaims, ticks: list[tuple[int, int, float]]
+) -> list[ClaimResult]:
+    """Return the result of the first claim after each tick."""
     now, seq = BEGAN, 0
-    judged: list[Judgement] = []
-    for ms, crashes, stretch in beats:
+    judged: list[ClaimResult] = []
+    for ms, crashes, stretch in ticks:
         now += ms * MS
         facts = [fact(seq + n, now) for n in range(crashes)]
         seq += crashes
-        docket.observe(facts, VIEW, now, stretch)
-        judged.append(docket.judgements[0])
+        slide_claims.observe(facts, VIEW, now, stretch)
+        judged.append(slide_claims.judgements[0])
     return judged
 
 
-@given(BEATS, st.integers(0, 6), st.sampled_from(("always", "within")))
+@given(TICKS, st.integers(0, 6), st.sampled_from(("always", "within")))
 def test_broken_claim_and_held_within_claim_are_final(
-    beats: list[tuple[int, int, float]], bound: int, when: When
+    ticks: list[tuple[int, int, float]], bound: int, when: When
 ) -> None:
     relation: Relation = "<=" if when == "always" else ">="
-    states = [j.state for j in told(docket(claim(relation, bound, when, 4 * SECOND)), beats)]
+    states = [
+        j.state
+        for j in results_per_tick(slide_claims(claim(relation, bound, when, 4 * SECOND)), ticks)
+    ]
     if "broken" in states:
         assert set(states[states.index("broken") :]) == {"broken"}
     if when == "within" and "held" in states:
         assert set(states[states.index("held") :]) == {"held"}
 
 
-@given(BEATS, st.integers(0, 6))
+@given(TICKS, st.integers(0, 6))
 def test_always_needs_every_moment_and_within_needs_any(
-    beats: list[tuple[int, int, float]], bound: int
+    ticks: list[tuple[int, int, float]], bound: int
 ) -> None:
     counts: list[int] = []
     total = 0
-    for _, crashes, _ in beats:
+    for _, crashes, _ in ticks:
         total += crashes
         counts.append(total)
     known = [count for count in counts if count]  # The count is unknown before the first fact.
-    always = told(docket(claim("<=", bound, "always")), beats)
+    always = results_per_tick(slide_claims(claim("<=", bound, "always")), ticks)
     if known:
         assert always[-1].state == ("held" if all(c <= bound for c in known) else "broken")
-    elif beats:
+    elif ticks:
         assert always[-1].state == "pending"
-    within = told(docket(claim(">=", max(1, bound), "within", 10**9 * SECOND)), beats)
-    if beats:
+    within = results_per_tick(
+        slide_claims(claim(">=", max(1, bound), "within", 10**9 * SECOND)), ticks
+    )
+    if ticks:
         assert within[-1].state == ("held" if total >= max(1, bound) else "pending")
 
 
-@given(BEATS)
+@given(TICKS)
 def test_slow_machine_only_extends_a_deadline(
-    beats: list[tuple[int, int, float]],
+    ticks: list[tuple[int, int, float]],
 ) -> None:
-    judged = told(docket(claim(">=", 1_000, "within", 5 * SECOND)), beats)
+    judged = results_per_tick(slide_claims(claim(">=", 1_000, "within", 5 * SECOND)), ticks)
     deadlines = [j.deadline for j in judged if j.deadline]
     assert deadlines == sorted(deadlines)
     assert all(deadline >= BEGAN + 5 * SECOND for deadline in deadlines)
     for judgement in judged:
         if judgement.state == "broken":
             assert judgement.at > judgement.deadline
-            assert ("on this machine" in format_measurement(judgement)) == (judgement.stretch > 1)
+            assert ("on this machine" in format_measurement(judgement)) == (judgement.slowdown > 1)
 
 
 @given(st.permutations(range(6)), st.integers(0, 6))
@@ -138,7 +145,7 @@ def test_claim_without_evidence_is_unknown() -> None:
     assert is_met(Predicate("crashes", (), "=", 0.0), MeasuredValue(None)) is None
     assert is_met(Predicate("crashes", (), "=", 0.0), MeasuredValue(0.0, 0, "answers")) is None
     assert is_met(Predicate("crashes", (), "=", 0.0), MeasuredValue(0.0, 1, "answers")) is True
-    quiet = docket(
+    quiet = slide_claims(
         claim("=", 0, "always"),
         DeckClaim("at the end", Predicate("crashes", (), "=", 0.0), "at", "end"),
         DeckClaim("nobody audits", Predicate("lost", (), "=", 0.0), "always"),
@@ -150,7 +157,7 @@ def test_claim_without_evidence_is_unknown() -> None:
 
 
 def test_undecided_end_claim_is_evaluated_when_evidence_arrives() -> None:
-    late = docket(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
+    late = slide_claims(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
     late.close(VIEW, BEGAN + SECOND)
     assert late.judgements[0].state == "unknown"
     assert late.has_undecided_end_claims
@@ -162,7 +169,7 @@ def test_undecided_end_claim_is_evaluated_when_evidence_arrives() -> None:
 
 def test_end_claim_has_a_grace_period() -> None:
     def ended(crash_after: int) -> list[str]:
-        late = docket(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
+        late = slide_claims(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
         late.observe([fact(1, BEGAN, HintStored(N1, "k", 1))], VIEW, BEGAN, 1.0)
         states: list[str] = []
         for second in range(5):
@@ -184,11 +191,11 @@ def test_all_means_the_denominator_of_the_measure() -> None:
 
 
 def test_a_claim_counts_from_the_cue_it_names() -> None:
-    waits = docket(claim(">=", 1, "within", 2 * SECOND, alias="die"))
+    waits = slide_claims(claim(">=", 1, "within", 2 * SECOND, alias="die"))
     waits.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
     assert waits.judgements[0].state == "pending"
     assert waits.judgements[0].since == 0, "the cue has not run yet"
-    waits.finished("die", VIEW, BEGAN + 5 * SECOND)
+    waits.on_cue_acted("die", VIEW, BEGAN + 5 * SECOND)
     waits.observe([], VIEW, BEGAN + 6 * SECOND, 1.0)
     assert waits.judgements[0].state == "pending", "a crash before it does not count"
     assert waits.judgements[0].deadline == BEGAN + 7 * SECOND
@@ -198,16 +205,20 @@ def test_a_claim_counts_from_the_cue_it_names() -> None:
 
 
 def test_claims_of_a_cue_that_never_ran_are_unknown() -> None:
-    never = docket(claim(">=", 1, "within", SECOND, alias="die"), claim("=", 0, "at", alias="die"))
+    never = slide_claims(
+        claim(">=", 1, "within", SECOND, alias="die"), claim("=", 0, "at", alias="die")
+    )
     never.observe([fact(1, BEGAN)], VIEW, BEGAN + 9 * SECOND, 1.0)
     never.close(VIEW, BEGAN + 9 * SECOND)
     assert [j.state for j in never.judgements] == ["unknown", "unknown"]
 
 
-def answered(of_a_hundred: int, stretch: float) -> Judgement:
+def answered(of_a_hundred: int, stretch: float) -> ClaimResult:
     """Evaluate a claim of 95% availability on a machine that is `stretch` times slower."""
     load = WorkloadCounted(0, 0, 0, 0, 0, SECOND, attempts=100, successes=of_a_hundred)
-    kept = docket(DeckClaim("answered", Predicate("availability", (), ">=", 95.0), "at", "end"))
+    kept = slide_claims(
+        DeckClaim("answered", Predicate("availability", (), ">=", 95.0), "at", "end")
+    )
     kept.observe([fact(1, BEGAN, load)], VIEW, BEGAN, stretch)
     kept.observe([], VIEW, BEGAN + SECOND, 1.0)
     kept.close(VIEW, BEGAN + 2 * SECOND)
@@ -227,19 +238,19 @@ def test_slow_machine_relaxes_the_availability_bound_and_reports_it() -> None:
 
 def test_slow_machine_does_not_relax_other_bounds() -> None:
     share = Predicate("share", ("n6",), ">=", 14.0)
-    assert is_met(share, MeasuredValue(13.0, 192, "replicas"), stretch=4.0) is False
+    assert is_met(share, MeasuredValue(13.0, 192, "replicas"), slowdown=4.0) is False
 
 
 def test_at_claim_is_evaluated_once() -> None:
-    once = docket(claim("<=", 1, "at"))
+    once = slide_claims(claim("<=", 1, "at"))
     once.observe([fact(1, BEGAN)], VIEW, BEGAN, 1.0)
     once.observe([fact(2, BEGAN), fact(3, BEGAN)], VIEW, BEGAN + SECOND, 1.0)
     assert once.judgements[0].state == "held"
-    assert once.judgements[0].looks == 1
+    assert once.judgements[0].evaluations == 1
 
 
 def test_broken_claim_records_the_fact_that_broke_it() -> None:
-    broken = docket(claim("=", 0, "always"))
+    broken = slide_claims(claim("=", 0, "always"))
     pulse = fact(1, BEGAN, HintStored(N1, "k", 1))
     broken.observe([pulse], VIEW, BEGAN, 1.0)
     assert broken.judgements[0].state == "held"
@@ -263,11 +274,11 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
     )
     record = PairRecord("modulo", 7, "", "", 1, (), (), (), checked)
     slide = SlideClaims(Slide(1, claims=(DeckClaim("", None, pair="modulo"),)), VIEW, BEGAN)
-    assert slide.expected == ["modulo"]
-    slide.played(record)
-    slide.played(record)
+    assert slide.pending_pairs == ["modulo"]
+    slide.add_pair_record(record)
+    slide.add_pair_record(record)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
-    assert slide.expected == []
+    assert slide.pending_pairs == []
     slide.observe([], VIEW, BEGAN + SECOND, 1.0)
     slide.close(VIEW, BEGAN + SECOND)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
@@ -295,9 +306,9 @@ def test_measured_values_have_this_wording() -> None:
         == "90% of 100 operations, 90% required on this machine"
     )
     assert format_measurement(answered(95, 2.0)) == "95% of 100 operations"
-    claims = docket(claim(">=", 1, "within", 2 * SECOND))
+    claims = slide_claims(claim(">=", 1, "within", 2 * SECOND))
     claims.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + SECOND, 1.0)
     assert format_measurement(claims.judgements[0]) == "1, after 1.00 s"
-    broken = docket(claim("=", 0, "always"))
+    broken = slide_claims(claim("=", 0, "always"))
     broken.observe([fact(1, BEGAN, HintStored(N1, "k", 1)), fact(2, BEGAN)], VIEW, BEGAN, 1.0)
     assert format_claim(broken.judgements[0]).startswith("✕ rooms crash  1 crash in 2 reports")

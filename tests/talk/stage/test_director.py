@@ -7,10 +7,10 @@ import pytest
 from cluster.config import SECOND
 from talk.deck.model import (
     Act,
+    ClusterSpec,
+    Diagram,
     Freeze,
     Hold,
-    Live,
-    Need,
     Predicate,
     Say,
     Show,
@@ -32,13 +32,13 @@ from talk.stage.director import (
 )
 from tests.talk.stage.decks import KEY, Board, cue, deck, slide, so
 
-FIVE = Need()
+FIVE = ClusterSpec()
 KILL = Act("kill", ("n4",))
 SUSPECT = Wait(so("suspected"), 3 * SECOND)
 
 
 def on(*slides_: object, **kwargs: bool) -> Board:
-    """Return a board on its first slide, with its cluster ready."""
+    """Return a test director on its first slide, with its cluster ready."""
     board = Board(deck(*slides_), **kwargs)  # type: ignore[arg-type]
     board.go()
     if board.director.preparing:
@@ -66,7 +66,7 @@ def test_space_reveals_the_steps_then_starts_the_cue_then_advances() -> None:
 
 
 def test_cue_runs_its_steps_in_order_and_waits_for_conditions() -> None:
-    ring = Live("ring")
+    ring = Diagram("ring")
     steps = (Say("look"), KILL, SUSPECT, Show(ring), Freeze(), Hold(), Sleep(SECOND), Say("there"))
     board = on(slide(1, cue(*steps, alias="die"), need=FIVE, live=True))
     assert board.director.caption == "look"
@@ -125,11 +125,11 @@ def test_slow_machine_extends_a_wait() -> None:
 
 
 def test_unattended_wait_fails_without_a_fallback() -> None:
-    board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE), alone=True)
+    board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE), unattended=True)
     board.passes(2 * SECOND)
     board.passes(SECOND * TIMEOUT_FACTOR)
     assert board.states == ["failed"]
-    assert board.director.runs[0].said.endswith(" x")
+    assert board.director.runs[0].message.endswith(" x")
     assert not board.fallbacks
 
 
@@ -158,7 +158,9 @@ def test_skip_warning_clears_when_the_wait_completes() -> None:
 
 
 def test_returning_to_a_text_slide_requests_no_cluster() -> None:
-    board = on(slide(1, need=FIVE), slide(2, steps=1), slide(3, cue(KILL), need=Need(nodes=3)))
+    board = on(
+        slide(1, need=FIVE), slide(2, steps=1), slide(3, cue(KILL), need=ClusterSpec(nodes=3))
+    )
     board.go(2)
     board.prepared()
     board.back()
@@ -170,7 +172,7 @@ def test_returning_to_a_text_slide_requests_no_cluster() -> None:
 
 
 def test_initial_text_slide_prepares_the_next_cluster() -> None:
-    board = Board(deck(slide(1, need=FIVE), slide(2), slide(3, need=Need(nodes=3))))
+    board = Board(deck(slide(1, need=FIVE), slide(2), slide(3, need=ClusterSpec(nodes=3))))
     board.go(1)
     board.prepared()
     board.space()
@@ -179,7 +181,7 @@ def test_initial_text_slide_prepares_the_next_cluster() -> None:
 
 
 def test_clock_reset_does_not_confirm_a_skip() -> None:
-    board = on(slide(1, cue(Hold()), need=FIVE), slide(2, cue(SUSPECT), need=Need(nodes=3)))
+    board = on(slide(1, cue(Hold()), need=FIVE), slide(2, cue(SUSPECT), need=ClusterSpec(nodes=3)))
     board.space()
     board.space()
     board.now = 5 * SECOND  # A new simulation starts with an earlier clock.
@@ -260,7 +262,9 @@ def test_wait_is_not_evaluated_before_its_slide_is_entered() -> None:
 
 
 def test_slide_change_during_preparation_waits_for_the_cluster() -> None:
-    board = Board(deck(slide(1, need=FIVE), slide(2, need=FIVE), slide(3, need=Need(nodes=3))))
+    board = Board(
+        deck(slide(1, need=FIVE), slide(2, need=FIVE), slide(3, need=ClusterSpec(nodes=3)))
+    )
     board.go(0)
     board.go(1)
     assert len(board.prepares) == 1
@@ -344,14 +348,14 @@ def test_questions_and_appendix_are_reached_only_by_jumping() -> None:
 
 def test_late_notice_lasts_until_the_wait_completes() -> None:
     board = on(slide(1, cue(SUSPECT), need=FIVE))
-    assert board.director.late == ""
+    assert board.director.delay_warning == ""
     board.passes(3 * SECOND + 1)
     assert board.states == ["late"]
-    assert " 3 s " in board.director.late
-    assert "(suspected)" in board.director.late
+    assert " 3 s " in board.director.delay_warning
+    assert "(suspected)" in board.director.delay_warning
     board.true.add("suspected")
     board.passes()
-    assert board.director.late == ""
+    assert board.director.delay_warning == ""
 
 
 def test_blocked_recording_skips_only_the_sleep_before_its_action() -> None:
@@ -398,6 +402,6 @@ def test_notices_of_the_director_have_this_wording() -> None:
     assert (AT_FIRST_SLIDE, AT_LAST_SLIDE) == ("this is the first slide", "this is the last slide")
     board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE))
     board.passes(SECOND + 1)
-    assert board.director.late == "Still waiting after the 1 s limit (x)."
+    assert board.director.delay_warning == "Still waiting after the 1 s limit (x)."
     board.passes(60 * SECOND)
     assert board.fallbacks == ["timed out waiting for x"]

@@ -17,7 +17,7 @@ from tui.view.model import ClusterView
 
 EMPTY = Evidence(ClusterView(), SECOND, FactsSince(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Looks], str, str, float | None]
-"""A measure with its argument, a scenario, a moment, a relation and a bound (None: unknown)."""
+"""A test case: (measure, scenario, phase, operator, bound). A bound of None expects no value."""
 ROWS: list[Row] = [
     ("views", stories.death, "quiet", "=", 1),
     ("views", stories.split, "apart", ">=", 2),
@@ -157,8 +157,8 @@ def test_measure_reports_the_expected_value(
         assert found.value is None
         return
     assert found.value is not None
-    assert found.of > 0, "every measure has a denominator"
-    assert HOLDS[relation](found.value, found.of if bound == ALL else bound), found
+    assert found.total > 0, "every measure has a denominator"
+    assert HOLDS[relation](found.value, found.total if bound == ALL else bound), found
 
 
 def test_every_measure_has_at_least_two_cases() -> None:
@@ -173,7 +173,7 @@ def test_every_measure_has_at_least_two_cases() -> None:
 def test_measure_is_unknown_without_facts(name: str) -> None:
     measure = MEASURES[name]
     found = measure.read(EMPTY, tuple("n1" for _ in measure.args))
-    assert found.value is None or not found.of
+    assert found.value is None or not found.total
 
 
 def test_stale_term_rejections_are_counted_with_their_fact() -> None:
@@ -186,7 +186,7 @@ def test_stale_term_rejections_are_counted_with_their_fact() -> None:
     assert MEASURES["terms-refused"].read(evidence, ()).value == 0
     since.observe([fact])
     found = MEASURES["terms-refused"].read(evidence, ())
-    assert (found.value, found.of, found.fact) == (1, 2, fact)
+    assert (found.value, found.total, found.fact) == (1, 2, fact)
 
 
 def test_answers_in_uses_the_last_count_of_the_room() -> None:
@@ -203,5 +203,5 @@ def test_answers_in_uses_the_last_count_of_the_room() -> None:
     last = counted(3, "room-1", 0)
     since.observe([counted(2, "room-1", 20), last])
     found = read(evidence, ("room-1",))
-    assert (found.value, found.of, found.fact) == (0, 20, last)
+    assert (found.value, found.total, found.fact) == (0, 20, last)
     assert read(evidence, ("room-2",)).value == 20

@@ -11,21 +11,24 @@ DECK = Deck("t", (Slide(1), Slide(2), Slide(3, question=4), Slide(4, question=4)
 
 
 def test_digits_name_a_slide() -> None:
-    assert NumberEntry().typed("0").typed("2").place(DECK) == 1
-    assert NumberEntry().typed("5").place(DECK) == 4
+    assert NumberEntry().with_digit("0").with_digit("2").slide_index(DECK) == 1
+    assert NumberEntry().with_digit("5").slide_index(DECK) == 4
 
 
 def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
-    assert NumberEntry().for_question().typed("4").place(DECK) == 2
-    assert NumberEntry().for_question().place(DECK) == 2
+    assert NumberEntry().for_question().with_digit("4").slide_index(DECK) == 2
+    assert NumberEntry().for_question().slide_index(DECK) == 2
 
 
 @pytest.mark.wording
 def test_unknown_number_reports_the_valid_range() -> None:
-    assert NumberEntry().typed("9").place(DECK) == "enter a slide from 1 to 5"
-    assert NumberEntry().for_question().typed("9").place(DECK) == "enter a question from 4 to 4"
+    assert NumberEntry().with_digit("9").slide_index(DECK) == "enter a slide from 1 to 5"
     assert (
-        NumberEntry().for_question().typed("1").place(Deck("t", (Slide(1),)))
+        NumberEntry().for_question().with_digit("9").slide_index(DECK)
+        == "enter a question from 4 to 4"
+    )
+    assert (
+        NumberEntry().for_question().with_digit("1").slide_index(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
     )
 
@@ -33,8 +36,8 @@ def test_unknown_number_reports_the_valid_range() -> None:
 def test_too_many_digits_restart_the_entry() -> None:
     dial = NumberEntry()
     for digit in "123451":
-        dial = dial.typed(digit)
-    assert isinstance(dial.place(DECK), str), "there is no slide 51"
+        dial = dial.with_digit(digit)
+    assert isinstance(dial.slide_index(DECK), str), "there is no slide 51"
     assert dial.text == "51"
 
 
@@ -44,14 +47,16 @@ def test_preview_shows_the_target_while_typing() -> None:
     assert NumberEntry().preview(titled) == ""
     assert NumberEntry().for_question().preview(titled) == "enter a question, 2 to 12…"
     assert (
-        NumberEntry().for_question().typed("1").preview(titled) == "enter a question from 2 to 12"
+        NumberEntry().for_question().with_digit("1").preview(titled)
+        == "enter a question from 2 to 12"
     )
     assert (
-        NumberEntry().for_question().typed("1").typed("2").preview(titled) == "question 12: Why so?"
+        NumberEntry().for_question().with_digit("1").with_digit("2").preview(titled)
+        == "question 12: Why so?"
     )
-    assert NumberEntry().typed("1").preview(titled) == "slide 1: One"
-    assert NumberEntry().typed("3").preview(titled) == "slide 3"
-    assert NumberEntry().typed("9").preview(titled) == "enter a slide from 1 to 3"
+    assert NumberEntry().with_digit("1").preview(titled) == "slide 1: One"
+    assert NumberEntry().with_digit("3").preview(titled) == "slide 3"
+    assert NumberEntry().with_digit("9").preview(titled) == "enter a slide from 1 to 3"
     assert (
         NumberEntry().for_question().preview(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
@@ -62,7 +67,7 @@ def test_arrows_select_questions_but_not_slides() -> None:
     deck = Deck("t", (Slide(1), Slide(2, question=3), Slide(3, question=7), Slide(4, question=9)))
     asked = NumberEntry().for_question()
     assert [asked.moved(1, deck).number, asked.moved(-1, deck).number] == [3, 9]
-    assert asked.typed("7").moved(1, deck).number == 9
-    assert asked.typed("9").moved(1, deck).number == 3
-    assert NumberEntry().typed("2").moved(1, deck) == NumberEntry("2")
+    assert asked.with_digit("7").moved(1, deck).number == 9
+    assert asked.with_digit("9").moved(1, deck).number == 3
+    assert NumberEntry().with_digit("2").moved(1, deck) == NumberEntry("2")
     assert asked.moved(1, Deck("t", (Slide(1),))) == asked

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from talk.stage.painting import overflowing
+from talk.stage.painting import overflow_warnings
 from tests.talk.deck.writing import fenced, read
 
 TITLE = "T\n===\n\n"
 
 
 def said(text: str) -> list[tuple[int, str]]:
-    return [(found.line, found.sentence) for found in overflowing(read(text))]
+    return [(found.line, found.message) for found in overflow_warnings(read(text))]
 
 
 @pytest.mark.parametrize(

@@ -7,13 +7,13 @@ import asyncio
 import pytest
 
 from cluster.config import MS, SECOND
-from talk.deck.model import Act, Deck, DeckClaim, Need, Predicate, Slide, Wait
+from talk.deck.model import Act, ClusterSpec, Deck, DeckClaim, Predicate, Slide, Wait
 from talk.stage.backend import ActResult, Progress, TalkBackendError
 from talk.stage.performance import Performance
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.stage.decks import KEY, cue, deck, slide
 
-THREE = Need(nodes=3, answers_per_s=0)
+THREE = ClusterSpec(nodes=3, answers_per_s=0)
 
 
 class Gated(SimulatedBackend):
@@ -26,15 +26,17 @@ class Gated(SimulatedBackend):
         self.made: list[int] = []
         self.trouble: Exception | None = None
 
-    async def prepare(self, need: Need, *, fresh: bool, progress: Progress, slide: int = 0) -> bool:
+    async def prepare(
+        self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
+    ) -> bool:
         self.making += 1
         self.most = max(self.most, self.making + self.doing)
         try:
             await self.open.wait()
             if self.trouble is not None:
                 raise self.trouble
-            self.made.append(need.nodes)
-            return await super().prepare(need, fresh=fresh, progress=progress, slide=slide)
+            self.made.append(spec.nodes)
+            return await super().prepare(spec, fresh=fresh, progress=progress, slide=slide)
         finally:
             self.making -= 1
 
@@ -60,7 +62,7 @@ async def turns(performance: Performance, count: int = 5) -> None:
 async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     backend = Gated()
     hurried = Performance(
-        deck(*(slide(n, need=Need(nodes=n, answers_per_s=0)) for n in (1, 2, 3))), backend
+        deck(*(slide(n, need=ClusterSpec(nodes=n, answers_per_s=0)) for n in (1, 2, 3))), backend
     )
     hurried.go_to(0)
     await turns(hurried)
@@ -81,7 +83,10 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
 async def test_cluster_is_not_replaced_during_an_action() -> None:
     backend = Gated()
     told = Performance(
-        deck(slide(1, cue(Act("kill", ("n3",)), on=KEY), need=THREE), slide(2, need=Need(nodes=2))),
+        deck(
+            slide(1, cue(Act("kill", ("n3",)), on=KEY), need=THREE),
+            slide(2, need=ClusterSpec(nodes=2)),
+        ),
         backend,
     )
     backend.open.set()
@@ -104,7 +109,8 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
 async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     backend = Gated()
     told = Performance(
-        deck(slide(1, cue(Act("audit"), on=KEY), need=THREE), slide(2, need=Need(nodes=2))), backend
+        deck(slide(1, cue(Act("audit"), on=KEY), need=THREE), slide(2, need=ClusterSpec(nodes=2))),
+        backend,
     )
     backend.open.set()
     told.go_to(0)
@@ -185,7 +191,7 @@ async def test_progress_count_updates_one_line() -> None:
 
 async def test_a_new_cluster_begins_with_an_empty_view() -> None:
     told = Performance(
-        deck(slide(1, need=THREE), slide(2, need=Need(nodes=2))), SimulatedBackend(1)
+        deck(slide(1, need=THREE), slide(2, need=ClusterSpec(nodes=2))), SimulatedBackend(1)
     )
     told.go_to(0)
     await told.settled()
@@ -213,7 +219,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
         claims=claims,
         need=THREE,
     )
-    told = Performance(Deck("", (whole,)), SimulatedBackend(1), alone=True)
+    told = Performance(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
     told.go_to(0)
     for _ in range(2_000):
         await told.settled()
@@ -222,7 +228,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
             break
         await told.backend.pass_time(50 * MS)
     told.finish()
-    judged = told.shown[-1].judgements
+    judged = told.shown[-1].results
     assert judged[0].state == "broken", "a transient suspicion breaks the claim"
     assert judged[1].state == "held"
     assert 0 < judged[1].at - judged[1].since < 4 * SECOND
@@ -243,15 +249,15 @@ async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
         1,
         cues=(cue(Act("crash", ("room-1",)), alias="crash"),),
         claims=(back,),
-        need=Need(nodes=1, rooms=2, architecture="single"),
+        need=ClusterSpec(nodes=1, rooms=2, architecture="single"),
     )
-    told = Performance(Deck("", (whole,)), Slow(1), alone=True)
+    told = Performance(Deck("", (whole,)), Slow(1), unattended=True)
     told.go_to(0)
     await told.settled()
     told.tick()
     await told.settled()
     told.tick()
-    assert told.judgements[0].state == "held"
+    assert told.results[0].state == "held"
     await told.stop()
 
 

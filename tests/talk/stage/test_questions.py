@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from talk.deck.model import Deck, Slide
-from talk.stage.layout.question_list import AudienceQuestion, listed, questions
+from talk.stage.layout.question_list import AudienceQuestion, paint_question_list, questions
 
 TWELVE = tuple(AudienceQuestion(number, f"Question number {number}?") for number in range(1, 13))
 
@@ -18,7 +18,7 @@ def test_each_question_is_listed_once_with_its_first_slide_title() -> None:
 
 @pytest.mark.parametrize(("width", "height"), [(114, 29), (74, 17), (114, 6), (74, 6)])
 def test_list_shows_all_questions_and_marks_the_selection(width: int, height: int) -> None:
-    lines = listed(TWELVE, 7, width, height).lines()
+    lines = paint_question_list(TWELVE, 7, width, height).lines()
     for question in TWELVE:
         assert sum(f"{question.number:>3}  {question.title}" in line for line in lines) == 1
     assert [line.split("▸")[1].split()[0] for line in lines if "▸" in line] == ["7"]
@@ -26,7 +26,7 @@ def test_list_shows_all_questions_and_marks_the_selection(width: int, height: in
 
 @pytest.mark.wording
 def test_questions_that_do_not_fit_are_counted() -> None:
-    text = " ".join(listed(TWELVE, 0, 50, 5).lines())
+    text = " ".join(paint_question_list(TWELVE, 0, 50, 5).lines())
     assert "Question number 4?" in text
     assert "Question number 5?" not in text
     assert "and 8 more" in text

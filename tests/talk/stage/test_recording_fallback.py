@@ -44,7 +44,7 @@ class Lame(SimulatedBackend):
 async def on(path: Path, backend: SimulatedBackend) -> Performance:
     """Return a performance at the second slide, just after n3 was killed."""
     told = Performance(DECK, backend)
-    told.recording = open_recording(path, DECK, real=False)
+    told.recording = open_recording(path, DECK, real_time=False)
     told.go_to(1)
     await told.settled()
     told.tick()
@@ -57,7 +57,7 @@ async def on(path: Path, backend: SimulatedBackend) -> Performance:
 
 
 async def play(told: Performance, us: int) -> None:
-    """Let time pass."""
+    """Advance the clock of the performance."""
     for _ in range(us // (50 * MS)):
         await told.settled()
         await told.backend.pass_time(50 * MS)
@@ -80,10 +80,10 @@ async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     told.forward()
     await told.settled()
     assert told.director.slide.number == 3
-    assert told.shown[-1].place == 1
-    assert [j.state for j in told.shown[-1].judgements] == ["held", "held", "held"]
+    assert told.shown[-1].slide_index == 1
+    assert [j.state for j in told.shown[-1].results] == ["held", "held", "held"]
     await play(told, 10 * SECOND)
-    assert [j.state for j in told.judgements] == ["held"]
+    assert [j.state for j in told.results] == ["held"]
     await told.stop()
 
 
@@ -94,7 +94,7 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
     assert told.backend.makes
     for _ in range(2):
         told.forward()
-    told.again()
+    told.restart_slide()
     await told.settled()
     told.tick()
     for _ in range(2):
@@ -111,7 +111,7 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
 async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> None:
     text = GOOD.replace("n3 >= 1 within 5s", "n3 >= 1 within 5s else fallback")
     told = Performance(read(text), Lame(1))
-    told.recording = open_recording(path, told.deck, real=False)
+    told.recording = open_recording(path, told.deck, real_time=False)
     told.go_to(1)
     await told.settled()
     told.tick()
@@ -147,7 +147,7 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
             raise TalkBackendError("there is no memory left")
 
     told = Performance(DECK, Broken(1))
-    told.recording = open_recording(path, DECK, real=False)
+    told.recording = open_recording(path, DECK, real_time=False)
     told.go_to(1)
     await told.settled()
     assert not told.backend.makes
@@ -161,7 +161,7 @@ async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
     assert not told.toggle_recording()
     assert told.director.notice == NO_RECORDING
     await told.stop()
-    alone = Performance(DECK, open_recording(path, DECK, real=False))
+    alone = Performance(DECK, open_recording(path, DECK, real_time=False))
     assert not alone.toggle_recording()
     assert alone.director.notice == ONLY_RECORDING
     await alone.stop()
@@ -174,7 +174,7 @@ async def test_messages_about_the_recording_have_this_wording(path: Path) -> Non
         ONLY_RECORDING
         == "this talk is playing from a recording, so there is no cluster to switch to"
     )
-    backend = open_recording(path, DECK, real=False)
+    backend = open_recording(path, DECK, real_time=False)
     backend.seek(2)
     assert backend.label() == "recorded, simulated"
     await backend.stop()

@@ -18,14 +18,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments.pairs.harness import QUIET, ObservedBeliefs, PairCluster
-from cluster.experiments.pairs.model import (
-    Figure,
-    Pair,
-    PairOutcome,
-    PairRun,
-    Way,
-    check,
-)
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
 from cluster.membership.members import NodeId
 from cluster.messages import Packet, Ping
 from cluster.sim.simulator import Host
@@ -59,7 +52,7 @@ class ProbeLoad(Struct):
     pings: int = 0
 
     @property
-    def each(self) -> float:
+    def rate_per_node(self) -> float:
         """Average number of messages that one node received per second."""
         return self.messages * SECOND / COUNTED_US / self.nodes
 
@@ -98,20 +91,20 @@ def run_asking_all(run: PairRun) -> PairOutcome:
 
 
 def _growth(few: ProbeLoad, many: ProbeLoad) -> float:
-    return round(many.each / few.each, 2) if few.messages else 0.0
+    return round(many.rate_per_node / few.rate_per_node, 2) if few.messages else 0.0
 
 
 def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
     return (
         Figure(
             f"load per node with {FEW} nodes",
-            round(few.each, 1),
+            round(few.rate_per_node, 1),
             "messages/s",
             code="small-cluster-rate",
         ),
         Figure(
             f"load per node with {MANY} nodes",
-            round(many.each, 1),
+            round(many.rate_per_node, 1),
             "messages/s",
             code="large-cluster-rate",
         ),
@@ -125,11 +118,11 @@ def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
     )
 
 
-def _measure_load(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, ProbeLoad]:
-    cluster = PairCluster(run, way, nodes, NO_PROBES if way == "wrong" else QUIET)
+def _measure_load(run: PairRun, variant: Variant, nodes: int) -> tuple[PairCluster, ProbeLoad]:
+    cluster = PairCluster(run, variant, nodes, NO_PROBES if variant == "wrong" else QUIET)
     load = ProbeLoad(nodes)
     targets = "one random member"
-    if way == "wrong":
+    if variant == "wrong":
         targets = f"all {nodes - 1} other nodes"
         _ping_all(cluster)
     cluster.run(CALM_US)
@@ -142,7 +135,7 @@ def _measure_load(run: PairRun, way: Way, nodes: int) -> tuple[PairCluster, Prob
     cluster.world.packet_watchers.append(receive)
     cluster.run(COUNTED_US)
     cluster.world.packet_watchers.remove(receive)
-    cluster.note(f"each node receives {load.each:.1f} messages/s")
+    cluster.note(f"each node receives {load.rate_per_node:.1f} messages/s")
     return cluster, load
 
 

@@ -28,7 +28,7 @@ from cluster.experiments.pairs.model import (
     PairOutcome,
     PairRun,
     Quoted,
-    Way,
+    Variant,
     check,
     in_seconds,
 )
@@ -164,12 +164,12 @@ def _detection_figures(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
     )
 
 
-def _detect_all(run: PairRun, way: Way, config: Config) -> dict[str, DetectionTime]:
+def _detect_all(run: PairRun, variant: Variant, config: Config) -> dict[str, DetectionTime]:
     rng = Random(f"{run.seed}/death alike")  # verbatim
     phase = rng.randrange(config.membership.probe_period_us)
     times: dict[str, DetectionTime] = {}
     for kind, text in SILENCES.items():
-        cluster = PairCluster(run, way, NODES, config)
+        cluster = PairCluster(run, variant, NODES, config)
         cluster.run(SECOND + phase)
         beliefs = ObservedBeliefs(cluster.world)
         fault_at = cluster.world.now

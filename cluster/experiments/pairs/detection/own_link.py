@@ -48,7 +48,7 @@ class BrokenLinkResult(Struct):
     direct: int = 0
     indirect: int = 0
     """Number of acks from one end of the link that reached the other end through a third node."""
-    accused: int = 0
+    suspicions: int = 0
     """Number of suspicions that any node raised."""
     dead_at: int = 0
     """Number of (observer, subject) pairs in which an end of the link was marked as dead."""
@@ -71,7 +71,7 @@ def run_own_link(run: PairRun) -> PairOutcome:
             *_link_figures(direct),
             Figure(
                 "suspicions with a refutation period",
-                with_suspicion.accused,
+                with_suspicion.suspicions,
                 "suspicions",
                 code="direct-only-suspicions",
             ),
@@ -92,7 +92,7 @@ def run_own_link(run: PairRun) -> PairOutcome:
             check(
                 "direct probes with suspicion: healthy nodes must refute repeatedly",
                 (with_suspicion.refuted, ">=", 2, "refutations"),
-                of=(with_suspicion.accused, "suspicions"),
+                of=(with_suspicion.suspicions, "suspicions"),
             ),
             check(
                 "indirect probes: no ack crosses the broken link",
@@ -106,7 +106,7 @@ def run_own_link(run: PairRun) -> PairOutcome:
             ),
             check(
                 "indirect probes: no node is suspected",
-                (indirect.accused, "==", 0, "suspicions"),
+                (indirect.suspicions, "==", 0, "suspicions"),
                 of=missed,
             ),
             check(
@@ -127,7 +127,7 @@ def _link_figures(result: BrokenLinkResult) -> tuple[Figure, ...]:
             code="false-deaths",
         ),
         Figure(
-            "suspicions of healthy nodes", result.accused, "suspicions", code="false-suspicions"
+            "suspicions of healthy nodes", result.suspicions, "suspicions", code="false-suspicions"
         ),
         Figure("pings over the broken link", result.missed, "pings", code="missed-pings"),
         Figure("acks over the broken link", result.direct, "acks", code="direct-acks"),
@@ -169,11 +169,11 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
     grace = f"{suspicion_s:g} s to refute" if suspicion_s else "no suspicion period"
     cluster.note(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
     cluster.run(LASTING_US)
-    result.accused = beliefs.accused
+    result.suspicions = beliefs.accused
     result.dead_at = sum(len(beliefs.dead_at(end)) for end in ENDS)
     result.refuted = _incarnations(cluster) - before
     cluster.note(
-        f"after {LASTING_US / SECOND:g} s: {result.accused} suspicions, "
+        f"after {LASTING_US / SECOND:g} s: {result.suspicions} suspicions, "
         f"{result.refuted} refutations, {result.dead_at} false positives"
     )
     return result

@@ -27,7 +27,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
 )
@@ -58,18 +58,18 @@ class RepairResult(Struct):
     were repaired after `REPAIR_WINDOW_US`.
     """
 
-    old: int = 0
+    stale: int = 0
     """Number of changed keys whose replica is still stale."""
     roots: int = 0
     """Number of tree roots checked, which is one for each owner of a partition except the first."""
     roots_differ: int = 0
-    named: int = 0
+    keys_listed: int = 0
     """Number of keys that were sent to compare leaves."""
     sent: int = 0
     """Number of records that were sent for repair."""
-    fullest: int = 0
+    largest_leaf: int = 0
     """Number of keys in the largest leaf of the restored node."""
-    mended_us: int = 0
+    repaired_us: int = 0
     """Microseconds from the restart until no replica was stale, or 0 if that never happened."""
 
 
@@ -83,11 +83,13 @@ def run_hints_alone(run: PairRun) -> PairOutcome:
         wrong=_repair_figures(hints),
         right=(
             *_repair_figures(trees),
-            Figure("keys exchanged to compare leaves", trees.named, "keys", code="keys-compared"),
-            Figure("keys in the largest leaf", trees.fullest, "keys", code="largest-leaf"),
+            Figure(
+                "keys exchanged to compare leaves", trees.keys_listed, "keys", code="keys-compared"
+            ),
+            Figure("keys in the largest leaf", trees.largest_leaf, "keys", code="largest-leaf"),
             Figure(
                 "time from restart to full repair",
-                in_seconds(trees.mended_us),
+                in_seconds(trees.repaired_us),
                 "s",
                 code="repair-time",
             ),
@@ -95,12 +97,12 @@ def run_hints_alone(run: PairRun) -> PairOutcome:
         claims=(
             check(
                 "hints only: every stale replica remains stale",
-                (hints.old, "==", CHANGED, "stale replicas"),
+                (hints.stale, "==", CHANGED, "stale replicas"),
                 of=(CHANGED, "changed keys"),
             ),
             check(
                 "anti-entropy: no stale replica remains",
-                (trees.old, "==", 0, "stale replicas"),
+                (trees.stale, "==", 0, "stale replicas"),
                 of=(CHANGED, "changed keys"),
             ),
             check(
@@ -110,7 +112,7 @@ def run_hints_alone(run: PairRun) -> PairOutcome:
             ),
             check(
                 "anti-entropy: at most ten leaves of keys are exchanged per peer",
-                (trees.named, "<=", 2 * CHANGED * trees.fullest, "keys exchanged"),
+                (trees.keys_listed, "<=", 2 * CHANGED * trees.largest_leaf, "keys exchanged"),
                 of=(REPAIR_KEYS, "keys"),
             ),
             check(
@@ -124,7 +126,7 @@ def run_hints_alone(run: PairRun) -> PairOutcome:
 
 def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
     return (
-        Figure("stale replicas after 20 s", result.old, f"of {CHANGED}", code="stale-replicas"),
+        Figure("stale replicas after 20 s", result.stale, f"of {CHANGED}", code="stale-replicas"),
         Figure(
             "Merkle roots that differ",
             result.roots_differ,
@@ -143,9 +145,9 @@ def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
 class _OldBackupRun:
     """One run of the experiment that restores stale records on a node and measures their repair."""
 
-    def __init__(self, run: PairRun, way: Way, repair: RepairConfig) -> None:
+    def __init__(self, run: PairRun, variant: Variant, repair: RepairConfig) -> None:
         result = self.result = RepairResult()
-        cluster = PairCluster(run, way, NODES, replace(QUIET, repair=repair))
+        cluster = PairCluster(run, variant, NODES, replace(QUIET, repair=repair))
         self._cluster, world = cluster, cluster.world
         rng = Random(f"{run.seed}/hints alone")  # verbatim
         replica = self._replica = NodeId(rng.choice(cluster.expected))
@@ -174,7 +176,7 @@ class _OldBackupRun:
         if world.until(
             lambda: not self._count_stale(), restarted_at + REPAIR_WINDOW_US - world.now
         ):
-            result.mended_us = world.now - restarted_at
+            result.repaired_us = world.now - restarted_at
         world.run(restarted_at + REPAIR_WINDOW_US)
         self._measure_result()
 
@@ -197,7 +199,7 @@ class _OldBackupRun:
     def _receive(self, _host: Host, packet: Packet) -> None:
         match packet.body:
             case LeafKeys(keys=keys):
-                self.result.named += len(keys)
+                self.result.keys_listed += len(keys)
             case LeafRecords(records=records) | LeafPush(records=records):
                 self.result.sent += len(records)
             case _:
@@ -221,7 +223,7 @@ class _OldBackupRun:
 
     def _measure_result(self) -> None:
         cluster, result = self._cluster, self.result
-        result.old = self._count_stale()
+        result.stale = self._count_stale()
         for partition, owners in enumerate(cluster.node("n1").placement.ring.owners):
             first, *others = (cluster.node(owner).trees for owner in owners)
             result.roots += len(others)
@@ -234,9 +236,9 @@ class _OldBackupRun:
             (partition, leaf_of(position(key), leaves))
             for partition, key in cluster.world.host(self._replica).disk.record_keys()
         )
-        result.fullest = max(leaf_sizes.values())
+        result.largest_leaf = max(leaf_sizes.values())
         cluster.note(
-            f"after {REPAIR_WINDOW_US // SECOND} s, {result.old} of {CHANGED} keys are stale and "
+            f"after {REPAIR_WINDOW_US // SECOND} s, {result.stale} of {CHANGED} keys are stale and "
             f"{result.roots_differ} of {result.roots} Merkle roots differ"
         )
 

@@ -24,7 +24,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
 )
@@ -54,13 +54,13 @@ class OwnerDownResult(Struct):
     """Latency of the slowest response in microseconds, whether or not it succeeded."""
     hints: int
     """Total number of pending hints for the killed owner when it restarted."""
-    left: int
+    undelivered: int
     """Number of hints that were still pending `HANDOFF_TIMEOUT_US` after the restart."""
     delivered: int
     """Number of hints that the owner confirmed as written to disk."""
-    home_us: int
+    handoff_us: int
     """Microseconds from the owner's restart until no hint was pending for it."""
-    held: int
+    stored: int
     """Number of keys that the owner stores with the correct value at the end."""
 
 
@@ -77,7 +77,7 @@ def run_one_down(run: PairRun) -> PairOutcome:
             *_hint_figures(sloppy),
             Figure(
                 "time from restart to the last hint delivery",
-                sloppy.home_us // MS,
+                sloppy.handoff_us // MS,
                 "ms",
                 code="handoff-time",
             ),
@@ -100,12 +100,12 @@ def run_one_down(run: PairRun) -> PairOutcome:
             ),
             check(
                 "sloppy quorum: all hints are delivered within 5 s of the restart",
-                (sloppy.left, "==", 0, "hints left"),
+                (sloppy.undelivered, "==", 0, "hints left"),
                 of=(sloppy.hints, "hints"),
             ),
             check(
                 "sloppy quorum: the restarted node has every write that it missed",
-                (sloppy.held, "==", KEYS, "keys on its disk"),
+                (sloppy.stored, "==", KEYS, "keys on its disk"),
                 of=(sloppy.delivered, "hints delivered"),
             ),
         ),
@@ -125,8 +125,8 @@ def _hint_figures(result: OwnerDownResult) -> tuple[Figure, ...]:
     )
 
 
-def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
-    cluster = PairCluster(run, way, NODES, replace(QUIET, repair=NO_TREES))
+def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) -> OwnerDownResult:
+    cluster = PairCluster(run, variant, NODES, replace(QUIET, repair=NO_TREES))
     world = cluster.world
     rng = Random(f"{run.seed}/one down")  # verbatim
     owner = NodeId(rng.choice(cluster.expected))
@@ -148,11 +148,14 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
     world.watchers.append(on_fact)
     cluster.kill(owner)
     killed_at = world.now
-    description = f"all {pw} replicas required" if pw else "sloppy quorum, W=2"
+    description = (
+        f"all {primary_quorum} replicas required" if primary_quorum else "sloppy quorum, W=2"
+    )
     cluster.note(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
     names = list(cluster.expected)
     puts = (
-        (names[i % len(names)], PutRequest(key, b"v" + key, pw=pw)) for i, key in enumerate(keys)
+        (names[i % len(names)], PutRequest(key, b"v" + key, pw=primary_quorum))
+        for i, key in enumerate(keys)
     )
     answers = cluster.load(puts, at_once=KEYS)
     acknowledged = sum(answer.written for answer in answers)
@@ -172,10 +175,10 @@ def _write_without_owner(run: PairRun, way: Way, pw: int) -> OwnerDownResult:
         acknowledged=acknowledged,
         slowest_us=max(answer.took_us for answer in answers),
         hints=hints,
-        left=remaining,
+        undelivered=remaining,
         delivered=delivered,
-        home_us=handoff_us,
-        held=stored,
+        handoff_us=handoff_us,
+        stored=stored,
     )
 
 

@@ -22,14 +22,7 @@ from msgspec import Struct
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, PairCluster
-from cluster.experiments.pairs.model import (
-    Figure,
-    Pair,
-    PairOutcome,
-    PairRun,
-    Way,
-    check,
-)
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
 from cluster.membership.members import NodeId
 from cluster.messages import (
     GetRequest,
@@ -146,8 +139,10 @@ class _Client:
             self.acknowledged.append(element)
         self.add_next_element()
 
-    def _send(self, request: GetRequest | UpdateRequest, then: Callable[[Response], None]) -> None:
-        self._cluster.world.ask(self._node, request, then)
+    def _send(
+        self, request: GetRequest | UpdateRequest, on_response: Callable[[Response], None]
+    ) -> None:
+        self._cluster.world.ask(self._node, request, on_response)
 
 
 def _elements(response: Response) -> list[str]:
@@ -163,11 +158,11 @@ def _elements(response: Response) -> list[str]:
     return [str(element) for element in value] if isinstance(value, list) else str(value).split(",")
 
 
-def _add_all(run: PairRun, way: Way, *, ahead_us: int) -> AdditionsResult:
-    cluster = PairCluster(run, way, NODES)
+def _add_all(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResult:
+    cluster = PairCluster(run, variant, NODES)
     if ahead_us:
         _set_clock_ahead(cluster, ahead_us)
-    by_clock = way == "wrong"
+    by_clock = variant == "wrong"
     cluster.note(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
     key = _key_on_fast_node(cluster)
     clients = [_Client(cluster, node, key, reads=by_clock) for node in cluster.expected]

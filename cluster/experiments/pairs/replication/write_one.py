@@ -23,7 +23,7 @@ from cluster.experiments.pairs.model import (
     Pair,
     PairOutcome,
     PairRun,
-    Way,
+    Variant,
     check,
     in_seconds,
 )
@@ -49,7 +49,7 @@ class DiskLossResult(Struct):
     """
 
     acknowledged: int
-    doubted: int
+    unknown: int
     """Number of writes that the partitioned node did not acknowledge."""
     lost: int
     """Number of acknowledged writes that no node can read afterwards."""
@@ -94,7 +94,7 @@ def _loss_figures(result: DiskLossResult) -> tuple[Figure, ...]:
     return (
         Figure("acknowledged writes lost", result.lost, "keys", code="lost-writes"),
         Figure("acknowledged", result.acknowledged, "keys", code="acknowledged"),
-        Figure("writes retried on another node", result.doubted, "keys", code="unacknowledged"),
+        Figure("writes retried on another node", result.unknown, "keys", code="unacknowledged"),
         Figure(
             "slowest acknowledgement",
             in_seconds(result.slowest_us, 3),
@@ -104,8 +104,8 @@ def _loss_figures(result: DiskLossResult) -> tuple[Figure, ...]:
     )
 
 
-def _lose_disk(run: PairRun, way: Way, w: int, keys: int) -> DiskLossResult:
-    cluster = PairCluster(run, way, NODES)
+def _lose_disk(run: PairRun, variant: Variant, write_quorum: int, keys: int) -> DiskLossResult:
+    cluster = PairCluster(run, variant, NODES)
     world = cluster.world
     rng = Random(f"{run.seed}/write-one")
     isolated = rng.choice(cluster.expected)
@@ -116,14 +116,18 @@ def _lose_disk(run: PairRun, way: Way, w: int, keys: int) -> DiskLossResult:
     world.network.partition((NodeId(isolated),), tuple(map(NodeId, others)))
     cut_at = world.now
     cluster.note(f"{isolated} is partitioned from all other nodes")
-    puts = ((isolated, PutRequest(key, value, w=w)) for key, value in values.items())
+    puts = ((isolated, PutRequest(key, value, w=write_quorum)) for key, value in values.items())
     first_attempts = dict(zip(values, cluster.load(puts, at_once=keys), strict=True))
     written = {key: answer.took_us for key, answer in first_attempts.items() if answer.written}
-    cluster.note(f"{isolated} receives {keys} writes with W={w} and acknowledges {len(written)}")
+    cluster.note(
+        f"{isolated} receives {keys} writes with W={write_quorum} and acknowledges {len(written)}"
+    )
     retry_keys = [key for key in values if key not in written]
     if retry_keys:
         puts = zip(
-            cycle(others), (PutRequest(key, values[key], w=w) for key in retry_keys), strict=False
+            cycle(others),
+            (PutRequest(key, values[key], w=write_quorum) for key in retry_keys),
+            strict=False,
         )
         for key, answer in zip(retry_keys, cluster.load(puts, at_once=keys), strict=True):
             if answer.written:
@@ -151,7 +155,7 @@ def _lose_disk(run: PairRun, way: Way, w: int, keys: int) -> DiskLossResult:
     cluster.note(f"{len(lost)} acknowledged keys cannot be read through any node")
     return DiskLossResult(
         acknowledged=len(written),
-        doubted=len(retry_keys),
+        unknown=len(retry_keys),
         lost=len(lost),
         copies=sum(_count_replicas(cluster, key) for key in lost),
         slowest_us=max(written.values(), default=0),
