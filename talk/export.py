@@ -226,9 +226,7 @@ def stage_scene(
             beam_now=performance.beam.cluster.now,
         ),
         label=source_label(
-            director.live,
-            backend.label(),
-            recorded=bool(performance.beam.cluster.result.recorded),
+            director.live, backend.label(), recorded=bool(performance.beam.cluster.result.recorded)
         ),
         recorded=shows_recording(
             director.live,

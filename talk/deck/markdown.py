@@ -17,12 +17,7 @@ from msgspec.structs import replace
 from talk.deck.code_attributes import apply_attributes, split_info
 from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
-from talk.deck.limits import (
-    DEPTH_MAX,
-    PARAGRAPH_CHARS_MAX,
-    DeckBudget,
-    DeckLimitError,
-)
+from talk.deck.limits import DEPTH_MAX, PARAGRAPH_CHARS_MAX, DeckBudget, DeckLimitError
 from talk.deck.model import Alignment, Block, BlockKind, Run
 
 CONTROL_LANGUAGES: Final = ("live", "cue", "claim")

@@ -277,9 +277,7 @@ def keyword_reference(measures: Mapping[str, MeasureHelp], pairs: Mapping[str, s
         *_format_table("cue: other steps", STEPS),
         *_format_table("claim", CLAIMS),
         *_format_table(
-            "measures",
-            measure_rows,
-            "PREDICATE is MEASURE > | >= | < | <= | = NUMBER or `all`",
+            "measures", measure_rows, "PREDICATE is MEASURE > | >= | < | <= | = NUMBER or `all`"
         ),
         *_format_table("pairs", pairs.items()),
         *_format_table("comments, as in presenterm", COMMENTS),

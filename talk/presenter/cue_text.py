@@ -20,10 +20,7 @@ from talk.deck.model import (
     Wait,
 )
 from talk.presenter.follower import PerformanceFollower, StepTiming
-from talk.presenter.model import (
-    LineState,
-    StepLine,
-)
+from talk.presenter.model import LineState, StepLine
 from talk.stage.director import CueRun, Director
 from tui.view.format import duration, number
 

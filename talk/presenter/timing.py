@@ -13,13 +13,7 @@ from typing import Final
 from talk.deck.model import Deck, Slide
 from talk.deck.titles import slide_title
 from talk.presenter.follower import PerformanceFollower
-from talk.presenter.model import (
-    Against,
-    CardKind,
-    Programme,
-    SlideCard,
-    TalkClocks,
-)
+from talk.presenter.model import Against, CardKind, Programme, SlideCard, TalkClocks
 from talk.rehearsal import TalkTimings, slide_names
 
 ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"

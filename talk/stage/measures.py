@@ -19,9 +19,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incident_stages import Incident
-from cluster.facts import (
-    RoomCounted,
-)
+from cluster.facts import RoomCounted
 from cluster.membership.members import MemberState, NodeId
 from talk.deck.model import Relation
 from talk.stage.evidence import REPORTS, UNKNOWN, Evidence, MeasuredValue

@@ -15,11 +15,7 @@ from cluster.experiments.compare.results import (
     ScheduleName,
     result_violations,
 )
-from cluster.experiments.compare.schedules import (
-    CHURN_LASTING_US,
-    LASTING_LEAST_US,
-    Load,
-)
+from cluster.experiments.compare.schedules import CHURN_LASTING_US, LASTING_LEAST_US, Load
 from cluster.experiments.compare.simulated import ComparisonJob
 from cluster.sim.simulator import RandomStreams
 

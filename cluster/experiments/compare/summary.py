@@ -9,9 +9,7 @@ from cluster.experiments.compare.results import (
     percent,
     seconds,
 )
-from cluster.experiments.compare.schedules import (
-    SchedulePlan,
-)
+from cluster.experiments.compare.schedules import SchedulePlan
 
 
 def verdict(result: ArchitectureResult, plan: SchedulePlan) -> str:

@@ -6,11 +6,7 @@ from collections.abc import Mapping
 from typing import Literal
 
 from cluster.config import CausalConfig
-from cluster.experiments.overlay.messages import (
-    BroadcastMessage,
-    Dot,
-    PeerId,
-)
+from cluster.experiments.overlay.messages import BroadcastMessage, Dot, PeerId
 
 Refused = Literal["full", "known", "long", "stranger"]
 """Reason for rejecting a broadcast: the queue is full ("full"), it is a duplicate ("known"), it has

@@ -8,12 +8,7 @@ from msgspec import Struct
 
 from cluster.config import MS, SECOND, CausalConfig
 from cluster.experiments.overlay.causal_order import CausalOrder
-from cluster.experiments.overlay.messages import (
-    DeliverBroadcast,
-    Dot,
-    DuplicateBroadcast,
-    PeerId,
-)
+from cluster.experiments.overlay.messages import DeliverBroadcast, Dot, DuplicateBroadcast, PeerId
 from cluster.experiments.overlay.world import OverlayWorld
 
 QUESTIONS: Final = 12

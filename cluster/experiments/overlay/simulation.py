@@ -148,11 +148,7 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
         "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)",
     )
     by_cause = QuestionRound(world, ordered=True).play()
-    note(
-        "right",
-        world.now,
-        "messages are delivered in causal order over the same links",
-    )
+    note("right", world.now, "messages are delivered in causal order over the same links")
     world.air = EVEN_DELAYS
     return OverlayRun(
         mesh=mesh,

@@ -7,12 +7,7 @@ from bisect import bisect_right
 import msgspec
 from msgspec import Struct
 
-from cluster.experiments.overlay.messages import (
-    DeliverBroadcast,
-    Dot,
-    DuplicateBroadcast,
-    PeerId,
-)
+from cluster.experiments.overlay.messages import DeliverBroadcast, Dot, DuplicateBroadcast, PeerId
 from cluster.experiments.overlay.world import OverlayWorld
 
 NEVER = -1

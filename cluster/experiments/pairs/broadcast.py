@@ -285,12 +285,7 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
         Figure(
             "time to reach every peer", in_seconds(calm.duration_us), "s", code="broadcast-time"
         ),
-        Figure(
-            "time to repair the overlay",
-            in_seconds(result.repair_us),
-            "s",
-            code="repair-time",
-        ),
+        Figure("time to repair the overlay", in_seconds(result.repair_us), "s", code="repair-time"),
         Figure(
             "peers reached during the failure",
             disaster.reached_by(disaster.duration_us),

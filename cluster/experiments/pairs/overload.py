@@ -416,10 +416,7 @@ def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome
                 code="shedding-rejected",
             ),
             Figure(
-                "source backlog with backpressure",
-                demand.waiting,
-                "items",
-                code="source-backlog",
+                "source backlog with backpressure", demand.waiting, "items", code="source-backlog"
             ),
         ),
         claims=(

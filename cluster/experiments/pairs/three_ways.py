@@ -145,10 +145,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
         wrong=(
             Figure("points lost", unguarded.lost, f"of {unguarded.submitted}", code="points-lost"),
             Figure(
-                "torn reads",
-                unguarded.last.torn,
-                f"of {unguarded.reads} reads",
-                code="torn-reads",
+                "torn reads", unguarded.last.torn, f"of {unguarded.reads} reads", code="torn-reads"
             ),
         ),
         right=(

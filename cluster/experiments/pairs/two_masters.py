@@ -154,10 +154,7 @@ def _build_figures(result: SplitResult) -> tuple[Figure, ...]:
             code="majority-acknowledged",
         ),
         Figure(
-            "longest outage",
-            in_seconds(measures.longest_outage.us),
-            "s",
-            code="longest-outage",
+            "longest outage", in_seconds(measures.longest_outage.us), "s", code="longest-outage"
         ),
     )
 

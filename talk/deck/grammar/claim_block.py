@@ -5,10 +5,7 @@ from __future__ import annotations
 from talk.deck.grammar.conditions import parse_predicate
 from talk.deck.grammar.cue_block import ALIAS, BlockContext
 from talk.deck.grammar.tokens import DeckSource, quote, suggest_keyword
-from talk.deck.model import (
-    DeckClaim,
-    When,
-)
+from talk.deck.model import DeckClaim, When
 
 CLAIM_FORMS = (
     "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"

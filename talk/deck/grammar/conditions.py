@@ -10,22 +10,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol, get_args
 
-from talk.deck.grammar.tokens import (
-    NUMBER,
-    US,
-    DeckSource,
-    parse_number,
-    quote,
-    suggest_keyword,
-)
-from talk.deck.model import (
-    ALL,
-    Predicate,
-    Relation,
-)
-from talk.deck.vocabulary import (
-    BEAM,
-)
+from talk.deck.grammar.tokens import NUMBER, US, DeckSource, parse_number, quote, suggest_keyword
+from talk.deck.model import ALL, Predicate, Relation
+from talk.deck.vocabulary import BEAM
 
 RELATIONS: Final[tuple[Relation, ...]] = get_args(Relation)
 _NAME: Final = re.compile(r"[a-z][a-z0-9-]*")
@@ -121,8 +108,7 @@ def _check_measure_arguments(
     if not minimum <= len(args) <= len(parameters):
         usage = " ".join((name, *parameters))
         raise source.error(
-            line,
-            f"wrong number of arguments in {quote(' '.join((name, *args)))}; write `{usage}`",
+            line, f"wrong number of arguments in {quote(' '.join((name, *args)))}; write `{usage}`"
         )
     for arg, kind in zip(args, parameters, strict=False):
         if "node" in kind.lower() and not node_number(arg):

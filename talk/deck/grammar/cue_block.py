@@ -45,15 +45,7 @@ from talk.deck.model import (
     Trigger,
     Wait,
 )
-from talk.deck.vocabulary import (
-    ARCHITECTURES,
-    BEAM,
-    BEAM_ACTS,
-    KEEPS,
-    MASTER,
-    VERBS,
-    Verb,
-)
+from talk.deck.vocabulary import ARCHITECTURES, BEAM, BEAM_ACTS, KEEPS, MASTER, VERBS, Verb
 
 CONTROL_STEPS: Final = ("wait", "say", "show", "hide", "freeze", "unfreeze", "sleep", "hold")
 """Keywords of the cue steps that don't act on the cluster."""
@@ -210,8 +202,7 @@ def _parse_integer(
 ) -> int:
     if not re.fullmatch(r"[0-9]{1,9}", text) or not minimum <= int(text) <= maximum:
         raise source.error(
-            line,
-            f"{label} must be a whole number from {minimum} to {maximum}, not {quote(text)}",
+            line, f"{label} must be a whole number from {minimum} to {maximum}, not {quote(text)}"
         )
     return int(text)
 
@@ -348,8 +339,7 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
         case "ROOM":
             if not room_number(arg):
                 raise source.error(
-                    line,
-                    f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7",
+                    line, f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
                 )
         case "PAIR":
             if context.pairs is not None and arg not in context.pairs:
@@ -370,8 +360,7 @@ def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, li
         case "KEEP":
             if arg not in KEEPS:
                 raise source.error(
-                    line,
-                    f"{name}: unknown keep mode {quote(arg)}; {suggest_keyword(arg, KEEPS)}",
+                    line, f"{name}: unknown keep mode {quote(arg)}; {suggest_keyword(arg, KEEPS)}"
                 )
         case "TIME":
             if parse_delay_ms(arg) < 0:

@@ -62,8 +62,7 @@ def parse_live(
         raise source.error(line, f"unknown BEAM diagram {quote(subject)}; {hint}")
     if kind.name == "overlay" and subject and subject not in OVERLAYS:
         raise source.error(
-            line,
-            f"unknown overlay wave {quote(subject)}; {suggest_keyword(subject, OVERLAYS)}",
+            line, f"unknown overlay wave {quote(subject)}; {suggest_keyword(subject, OVERLAYS)}"
         )
     if kind.name == "phone" and subject not in ("", AUDIT):
         raise source.error(
@@ -92,8 +91,7 @@ def _check_bars(source: DeckSource, options: dict[str, str], line: int) -> None:
     for label, value in bars.items():
         if not BAR_VALUE.fullmatch(value):
             raise source.error(
-                line,
-                f"the bar {quote(label)} needs a number, as in 83%, not {quote(value)}",
+                line, f"the bar {quote(label)} needs a number, as in 83%, not {quote(value)}"
             )
     if bars and "source" not in options:
         raise source.error(line, "bars with figures need a source, as in `source=load_test`")

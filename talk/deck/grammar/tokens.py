@@ -8,10 +8,7 @@ from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from talk.deck.limits import replace_controls
-from talk.deck.model import (
-    DeckError,
-    DeckWarning,
-)
+from talk.deck.model import DeckError, DeckWarning
 
 US: Final[dict[str, int]] = {
     "us": 1,

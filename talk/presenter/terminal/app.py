@@ -12,12 +12,7 @@ from textual import events
 from textual.app import App, ComposeResult
 from textual.binding import Binding, BindingType
 
-from talk.presenter.model import (
-    PresenterCommand,
-    PresenterMoment,
-    Programme,
-    StageMessage,
-)
+from talk.presenter.model import PresenterCommand, PresenterMoment, Programme, StageMessage
 from talk.presenter.terminal.connection import PresenterConnection
 from talk.presenter.terminal.layout import paint
 from talk.presenter.terminal.panels import TerminalState

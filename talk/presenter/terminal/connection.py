@@ -12,11 +12,7 @@ from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSMsgTy
 from aiohttp.client_exceptions import ClientConnectorError, WSServerHandshakeError
 
 from cluster.undecodable import UNDECODABLE
-from talk.presenter.model import (
-    PresenterCommand,
-    PresenterKey,
-    StageMessage,
-)
+from talk.presenter.model import PresenterCommand, PresenterKey, StageMessage
 from talk.presenter.server import NotesError
 
 RETRY_S: Final = (0.5, 1.0, 2.0, 4.0)

@@ -10,10 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from talk.presenter.model import (
-    PresenterMoment,
-    Programme,
-)
+from talk.presenter.model import PresenterMoment, Programme
 from talk.presenter.terminal.panels import WIDE, PresenterPainter, TerminalState, clipped
 from tui.draw.frame import Frame
 from tui.draw.frame import StyledText as Runs

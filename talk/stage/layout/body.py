@@ -14,14 +14,7 @@ from msgspec.structs import replace
 from talk.deck.model import Block, Diagram
 from talk.pictures.big_font import render_large_text
 from talk.pictures.slide import CLUSTER_INDEPENDENT, message_frame, paste_frame, render_diagram
-from talk.stage.layout.lines import (
-    Line,
-    Span,
-    blank_lines,
-    centred,
-    draw_lines,
-    wrap,
-)
+from talk.stage.layout.lines import Line, Span, blank_lines, centred, draw_lines, wrap
 from talk.stage.layout.results import claim_bars, lay_out_caption, lay_out_claims
 from talk.stage.layout.scene import StageScene
 from talk.stage.layout.text import lay_out_blocks, lay_out_columns

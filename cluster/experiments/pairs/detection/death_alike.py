@@ -61,9 +61,7 @@ KNOWN_WITHIN_US: Final = 30 * SECOND
 UNIFORM_TIMEOUT: Final = replace(
     QUIET,
     membership=replace(
-        QUIET.membership,
-        crash_suspicion_us=QUIET.membership.suspicion_min_us,
-        crash_confirmed_us=0,
+        QUIET.membership, crash_suspicion_us=QUIET.membership.suspicion_min_us, crash_confirmed_us=0
     ),
 )
 ERLANG: Final = Quoted(

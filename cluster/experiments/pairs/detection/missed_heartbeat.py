@@ -19,14 +19,7 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.effects import Persist, PutRecord
 from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
-from cluster.experiments.pairs.model import (
-    Figure,
-    Pair,
-    PairOutcome,
-    PairRun,
-    check,
-    in_seconds,
-)
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, in_seconds
 from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
 from cluster.sim.simulator import Host
@@ -121,10 +114,7 @@ def run_missed_heartbeat(run: PairRun) -> PairOutcome:
 def _pause_figures(result: PauseResult) -> tuple[Figure, ...]:
     return (
         Figure(
-            "nodes that declare the paused node dead",
-            result.dead_at,
-            "nodes",
-            code="false-deaths",
+            "nodes that declare the paused node dead", result.dead_at, "nodes", code="false-deaths"
         ),
         Figure("replicas moved", result.moved, f"of {result.copies:,}", code="replicas-moved"),
         Figure(
@@ -133,12 +123,7 @@ def _pause_figures(result: PauseResult) -> tuple[Figure, ...]:
             "nodes",
             code="suspecting-nodes",
         ),
-        Figure(
-            "ring changes on all nodes",
-            result.ring_changes,
-            "times",
-            code="ring-changes",
-        ),
+        Figure("ring changes on all nodes", result.ring_changes, "times", code="ring-changes"),
     )
 
 

@@ -18,13 +18,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
-from cluster.experiments.pairs.model import (
-    Figure,
-    Pair,
-    PairOutcome,
-    PairRun,
-    check,
-)
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check
 from cluster.facts import Fact, ProbeMissed
 from cluster.membership.members import NodeId
 from cluster.messages import Ack, Packet

@@ -24,12 +24,7 @@ from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, PairCluster
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
 from cluster.membership.members import NodeId
-from cluster.messages import (
-    GetRequest,
-    ReadResponse,
-    UpdateRequest,
-    WriteResponse,
-)
+from cluster.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
 from cluster.sim.cluster import NotReachedError
 from cluster.store.crdt import LwwSet, SetAdd, typed
 from cluster.store.ring import partition_of

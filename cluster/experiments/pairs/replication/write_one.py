@@ -28,10 +28,7 @@ from cluster.experiments.pairs.model import (
     in_seconds,
 )
 from cluster.membership.members import NodeId
-from cluster.messages import (
-    GetRequest,
-    PutRequest,
-)
+from cluster.messages import GetRequest, PutRequest
 from cluster.store.ring import partition_of
 
 KEYS: Final = 100
