@@ -1007,12 +1007,18 @@ def _superseded(changes: list[KeyOperation]) -> set[int]:
     return superseded
 
 
+def _covers_write(change: KeyOperation, write: KeyOperation) -> bool:
+    """Return whether the context of `change` covers the acknowledged attempt of `write`."""
+    return write.after is not None and covers(change.context, write.after)
+
+
 class OnceInvariant(Invariant):
     """Checks that no attempt of an acknowledged write survives a change that had read its value.
 
     The attempts of a write can have different dots, so the check compares values, which are unique.
-    It applies to the final reads, and to every read from a replica that has both writes. It needs
-    clients that identify their writes, as the public client does.
+    It applies to the final reads. It also applies to every read from a replica that has both writes,
+    if the change had read the acknowledged attempt. It needs clients that identify their writes, as
+    the public client does.
     """
 
     name = "once"
@@ -1025,14 +1031,19 @@ class OnceInvariant(Invariant):
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         seen = response.versions.context
         for write, change in self._replaced(op.key, response.versions):
-            if covers(seen, write.after or {}) and covers(seen, change.after or {}):
-                holders = set(write.proof).intersection(response.replicas)
-                if write.ended < change.invoked and holders - set(self.judged.lost(write)):
-                    self._report(write, change, f"read {op.number}")
+            holders = set(write.proof).intersection(response.replicas) - {*self.judged.lost(write)}
+            has_both = bool(holders) and covers(seen, change.after or {})
+            if has_both and write.ended < change.invoked and _covers_write(change, write):
+                self._report(write, change, f"read {op.number}")
 
     def check_key(self, key: str, versions: Versions, where: str) -> None:
         for write, change in self._replaced(key, versions):
-            if not self.judged.excused(write) and not self.judged.excused(change):
+            if self.judged.excused(write) or self.judged.excused(change):
+                continue
+            # The receipt of an unacknowledged attempt might have been on a single disk.
+            lost_since = self.judged.faults.lost_since
+            lost_a_disk = any(lost_since(n, write.invoked, key.encode()) for n in self.world.hosts)
+            if _covers_write(change, write) or not lost_a_disk:
                 self._report(write, change, where)
 
     def _replaced(self, key: str, versions: Versions) -> list[tuple[KeyOperation, KeyOperation]]:

@@ -176,6 +176,14 @@ class ReceiptArchive:
         archived = self._keys[key].get(write_id.write) if key in self._keys else None
         return find_receipts(receipts if archived is None else (*receipts, archived), write_id)
 
+    def recall(self, key: bytes, receipts: Receipts) -> Receipts:
+        """Return the archived receipts of the repeated writes among `receipts`, oldest first."""
+        archived = self._keys.get(key)
+        if archived is None:
+            return ()
+        writes = set(map(_write_of, filter(_is_repeated, receipts)))
+        return tuple(sorted(archived[write] for write in writes if write in archived))
+
     def reaches_back(self, key: bytes, receipts: Receipts, since: int) -> bool:
         """Return whether the key's `receipts` and the archive together cover every write since the
         time `since`. The serials must be consecutive, as those of a master are.

@@ -19,7 +19,7 @@ from cluster.store.crdt import UpdateRejection, is_reserved_type, update_version
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
-from cluster.store.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt
+from cluster.store.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
 from cluster.store.tombstones import ReapedKeys
 from cluster.store.versions import (
     EMPTY,
@@ -305,13 +305,26 @@ class Replica:
                 # The write is older than a delete that was already reaped.
                 self._out.persist((), then)
             return
-        after = merge(record.versions, versions)
+        held = (
+            self._with_archived(key, record.versions, versions)
+            if versions.receipts
+            else record.versions
+        )
+        after = merge(held, versions)
         if after == record.versions and not hint_for and self._placement.owns(partition):
             self._out.persist((), then)
             return
         if after.receipts:
             self._archive.keep_dropped(key, record.versions.receipts, after.receipts)
         self._store(partition, key, Record(after, record.mine), hint_for, then)
+
+    def _with_archived(self, key: bytes, held: Versions, incoming: Versions) -> Versions:
+        """Return `held` with the archived receipts of the writes that `incoming` repeats."""
+        recalled = self._archive.recall(key, incoming.receipts)
+        if not recalled:
+            return held
+        applied = tuple(r for r in recalled if held.context.get(r.actor, 0) >= r.counter)
+        return Versions(held.context, held.siblings, join_receipts(held.receipts, applied))
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes to which this node must deliver a write later (hinted handoff). The

@@ -192,6 +192,18 @@ def test_attempt_on_a_stale_replica_does_not_survive_a_change(fault: str, change
     assert client.get("k", r=3).values == expected
 
 
+def test_repeat_across_a_partition_does_not_survive_many_changes() -> None:
+    cluster = masterless.Simulation(5, seed=1)
+    cluster.split("n5", "n3")  # The first attempt goes to n5, and the repeat goes to n4.
+    cluster.run(3)
+    near = cluster.client("n5")
+    lost_response = Interrupted(cluster, lambda: [near.put("k", "new") for _ in range(MANY)])
+    lost_response.client.put("k", "old", context="")
+    cluster.heal()
+    settle(cluster)
+    assert near.get("k", r=3).values == (b"new",)
+
+
 def test_forwarded_write_does_not_return_after_a_delete() -> None:
     cluster = masterless.Simulation(5, seed=1)
     replicas = owners(cluster, "k")
