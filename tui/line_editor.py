@@ -99,14 +99,8 @@ def cycle_completion(line: TypedLine, offered: tuple[str, ...], step: int) -> Ty
         offered = line.completions
     if not offered:
         return line
-    index = (
-        (line.completion_index + step) % len(offered)
-        if line.completion_index >= 0
-        else 0
-        if step > 0
-        else -1
-    )
-    index %= len(offered)
+    current = line.completion_index
+    index = (current + step if current >= 0 else min(step, 0)) % len(offered)
     text = offered[index]
     if len(offered) == 1:  # A unique completion is accepted, and the next argument can follow.
         return TypedLine(line.kind, f"{text} ", len(text) + 1)

@@ -56,9 +56,7 @@ class NoAnswerError(CommandError):
     def __init__(
         self, message: str, failure_type: str = "", kind: CommandErrorKind | None = None
     ) -> None:
-        """Create the error. `failure_type` is the failure type to record in events: `REFUSES`, `HANGS` or an
-        empty string.
-        """
+        """Create the error. `failure_type` is `REFUSES`, `HANGS` or empty."""
         super().__init__(message, EXIT_UNREACHABLE, kind)
         self.how = failure_type
 

@@ -128,9 +128,8 @@ def appearance_from_args(
     chosen = settings().choices
     theme, glyphs = args.theme or chosen.get("theme"), args.glyphs or chosen.get("glyphs")
     motion = "reduced" if args.reduced_motion else chosen.get("motion")
-    if (
-        query_terminal and glyphs is None and not has_unicode(sys.__stderr__)
-    ):  # which Textual writes to
+    # Textual writes to standard error.
+    if query_terminal and glyphs is None and not has_unicode(sys.__stderr__):
         glyphs = "ascii"
     if query_terminal and theme is None and is_light(os.environ, lambda: import_module("tui.app")):
         theme = "light"

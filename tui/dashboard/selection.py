@@ -1,7 +1,7 @@
 """The viewer's selection (screen, node, room, message sequence and scroll position), and how keys
 and clicks change it.
 
-`after_key` and `after_click` are pure. `tui.recording.timeline` manages the displayed time,
+`after_key` and `after_click` are pure. `tui.recording.playback` manages the displayed time,
 `tui.dashboard.actions` manages faults, and `tui.dashboard.pointer` manages links between screens.
 """
 

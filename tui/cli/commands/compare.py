@@ -192,11 +192,7 @@ class _ComparisonOutput:
 
         self.bar.clear()
         if not self._json:
-            show(
-                "\n".join(
-                    [*([""] if self.found else []), *comparison_text(comparison, self._width())]
-                )
-            )
+            show([*([""] if self.found else []), *comparison_text(comparison, self._width())])
         self.found.append(comparison)
 
     def _width(self) -> int:

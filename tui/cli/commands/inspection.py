@@ -163,7 +163,7 @@ def _status(args: argparse.Namespace) -> int:
     from tui.cli.text.layout import to_json
     from tui.cli.text.status import StatusWatch, status_text, summary_lines
     from tui.cli.text.status_report import Status, unreachable_status
-    from tui.cli.text.status_report import status as judged
+    from tui.cli.text.status_report import status as build_status
 
     if args.wait is not None:
         return _wait(args)
@@ -177,11 +177,11 @@ def _status(args: argparse.Namespace) -> int:
             )
 
     def on_view(view: ClusterView, now: int) -> None:
-        print_if_changed(judged(view, now), now, summary_lines(view, now))
+        print_if_changed(build_status(view, now), now, summary_lines(view, now))
 
     if not args.watch:
         view, now = cluster_view(args.address)
-        report, summary = judged(view, now), summary_lines(view, now)
+        report, summary = build_status(view, now), summary_lines(view, now)
         show(to_json(report) if args.json else status_text(report, output_width(), summary))
         return EXIT_OK if report.fine else EXIT_FAILURE
     if "://" in args.address:  # The adapter must remember nodes between polls.
@@ -206,7 +206,7 @@ def _wait(args: argparse.Namespace) -> int:
 
     from tui.cli.text.layout import to_json
     from tui.cli.text.status import NUMBERS, status_text, summary_lines
-    from tui.cli.text.status_report import status as judged
+    from tui.cli.text.status_report import status as build_status
     from tui.status.health.alarms import alarms
     from tui.status.health.restarts import restart_blocker, unlisted_hints_blocker
 
@@ -232,7 +232,7 @@ def _wait(args: argparse.Namespace) -> int:
         wait_a_second()
     if isinstance(result, CommandError):
         raise result
-    report, summary = judged(result, now), summary_lines(result, now)
+    report, summary = build_status(result, now), summary_lines(result, now)
     show(to_json(report) if args.json else status_text(report, output_width(), summary))
     return EXIT_OK if healthy_polls else EXIT_FAILURE
 
@@ -240,7 +240,7 @@ def _wait(args: argparse.Namespace) -> int:
 def members(args: argparse.Namespace) -> int:
     from tui.cli.text.layout import to_json
     from tui.cli.text.members import groups_text, members_text
-    from tui.cli.text.members import members as believed
+    from tui.cli.text.members import members as member_states
     from tui.cli.text.observed_report import group_status
 
     view, now = cluster_view(args.address)
@@ -248,7 +248,7 @@ def members(args: argparse.Namespace) -> int:
         return show(to_json(list(map(group_status, view.observed.groups))))
     if args.groups:
         return show(groups_text(view)[1:] or ["The cluster reports no groups."])
-    matrix = believed(view, now)
+    matrix = member_states(view, now)
     if args.json:
         return show(to_json(matrix))
     return show(members_text(matrix, list(view.nodes)) + groups_text(view))
@@ -256,12 +256,12 @@ def members(args: argparse.Namespace) -> int:
 
 def ring(args: argparse.Namespace) -> int:
     from tui.cli.text.layout import to_json
-    from tui.cli.text.ring import ring as placed
+    from tui.cli.text.ring import ring as ring_document
     from tui.cli.text.ring import ring_text, rings_json, rings_text
     from tui.status.text.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
-    result, none = placed(view, now), unavailable_reason(view, "ring")
+    result, none = ring_document(view, now), unavailable_reason(view, "ring")
     if view.observed.rings and args.json:
         return show(to_json(result | rings_json(view, now, args.name, args.key)))
     if view.observed.rings:
@@ -273,11 +273,11 @@ def ring(args: argparse.Namespace) -> int:
 
 
 def incidents(args: argparse.Namespace) -> int:
-    from tui.cli.text.incidents import incidents as recorded
+    from tui.cli.text.incidents import incidents as incidents_document
     from tui.cli.text.incidents import incidents_text
     from tui.cli.text.layout import to_json
 
-    report = recorded(*cluster_records(args.address))
+    report = incidents_document(*cluster_records(args.address))
     show(to_json(report) if args.json else incidents_text(report))
     return EXIT_FAILURE if report.open else EXIT_OK
 

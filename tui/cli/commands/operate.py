@@ -234,7 +234,7 @@ def transfers(args: argparse.Namespace) -> int:
     specified node.
     """
     from tui.cli.text.layout import to_json
-    from tui.cli.text.partitions import transfers as pending
+    from tui.cli.text.partitions import transfers as transfer_rows
     from tui.cli.text.partitions import transfers_text
 
     if args.act:
@@ -249,7 +249,7 @@ def transfers(args: argparse.Namespace) -> int:
         done = "Cancelled" if args.act == "cancel" else "Resumed"
         say(f"{done} the transfer of partition {args.partition}.")
         return EXIT_OK
-    result = pending(*cluster_view(args.address))
+    result = transfer_rows(*cluster_view(args.address))
     return show(to_json(result) if args.json else transfers_text(result))
 
 

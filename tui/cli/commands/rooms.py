@@ -112,7 +112,7 @@ def rooms(args: argparse.Namespace) -> int:
 
     from tui.cli.text.layout import to_json
     from tui.cli.text.rooms import explain_missing_rooms, find_duplicate_rooms, rooms_text
-    from tui.cli.text.rooms import rooms as judged
+    from tui.cli.text.rooms import rooms as rooms_report
 
     listing = _fetch_rooms(args.address)
     doubled = find_duplicate_rooms(listing)
@@ -121,7 +121,7 @@ def rooms(args: argparse.Namespace) -> int:
         listing = _fetch_rooms(args.address)
         before, doubled = doubled, find_duplicate_rooms(listing)
         doubled = [name for name in doubled if name in before]
-    report = judged(listing, doubled=doubled, node=args.node)
+    report = rooms_report(listing, doubled=doubled, node=args.node)
     if args.node and (reason := explain_missing_rooms(listing, args.node)):
         is_member = args.node in (*listing.silent, *listing.unasked, *listing.removed)
         raise CommandError(reason, EXIT_FAILURE if is_member else EXIT_USAGE)

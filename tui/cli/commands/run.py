@@ -87,9 +87,8 @@ def add(commands: Commands) -> None:
     add_log(parser)
 
     parser = commands.add("node", node, "Run a single node in the foreground")
-    if {"node", "completion"} & set(
-        commands.called[:2]
-    ):  # The defaults of a node are slow to import.
+    # The defaults of a node are slow to import.
+    if {"node", "completion"} & set(commands.called[:2]):
         from cluster.runtime.options import add_arguments
 
         add_arguments(parser)

@@ -149,11 +149,8 @@ def _cell(attempted: int, ok: int) -> str:
     if not ok:
         return ALL_FAILED
     # Reserve the full block for 100%, so that even a single failure is visible.
-    return (
-        LEVELS[-1]
-        if ok == attempted
-        else LEVELS[min(ok * len(LEVELS) // attempted, len(LEVELS) - 2)]
-    )
+    level = min(ok * len(LEVELS) // attempted, len(LEVELS) - 2)
+    return LEVELS[-1 if ok == attempted else level]
 
 
 def _axis(comparison: Comparison, cells: int) -> str:

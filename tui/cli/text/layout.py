@@ -84,9 +84,8 @@ def fitted_table(rows: Sequence[Sequence[str]], width: int | None) -> list[str]:
 
 def clock(time_us: int) -> str:
     """Format a timestamp in microseconds as the local time of day, with milliseconds."""
-    return (
-        strftime("%H:%M:%S", localtime(time_us // 1_000_000)) + f".{time_us // 1_000 % 1_000:03d}"
-    )
+    seconds, milliseconds = divmod(time_us // 1_000, 1_000)
+    return strftime("%H:%M:%S", localtime(seconds)) + f".{milliseconds:03d}"
 
 
 def to_json(value: Any) -> str:

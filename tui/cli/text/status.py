@@ -267,11 +267,8 @@ class StatusWatch:
         self, report: Status, now: int, width: int | None = None, summary: Sequence[str] = ()
     ) -> list[str]:
         self._blocks += 1
-        return [
-            *([""] if self._blocks > 1 else []),
-            clock(now),
-            *status_text(report, width, summary),
-        ]
+        separator = [""] if self._blocks > 1 else []
+        return [*separator, clock(now), *status_text(report, width, summary)]
 
 
 def _format_peer_views(node: NodeStatus) -> str:
