@@ -11,7 +11,7 @@ from tui.screens.registry import PAINTERS
 
 READS_ALL = """
 import asyncio, sys
-from tui.dashboard import SLOW_MODULES, PAINTERS, import_painters
+from tui.dashboard.pacing import SLOW_MODULES, PAINTERS, import_painters
 import_painters()
 assert all(module in sys.modules for module in (*PAINTERS.values(), *SLOW_MODULES))
 from cluster.api.http_client import HttpApiClient

@@ -16,13 +16,13 @@ pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 def start(app_class: Any) -> Any:
     async def begin(_take: object) -> tuple[object, None]:
-        return old("tui.dashboard.feed:RecordedFacts")(f for f in story() if f.at <= QUIET), None
+        return old("tui.dashboard:RecordedFacts")(f for f in story() if f.at <= QUIET), None
 
     return app_class(begin, now=lambda _view: QUIET, environ=COLOUR)
 
 
 async def test_controllers_call_the_overrides_of_a_subclass() -> None:
-    base, calls = old("tui.dashboard.app:MasterlessApp"), list[str]()
+    base, calls = old("tui.dashboard:MasterlessApp"), list[str]()
 
     class Program(base):
         __module__ = "program"
@@ -48,7 +48,7 @@ async def test_controllers_call_the_overrides_of_a_subclass() -> None:
 
 
 async def test_old_attributes_and_constructors_reach_the_controllers() -> None:
-    app = start(old("tui.dashboard.app:MasterlessApp"))
+    app = start(old("tui.dashboard:MasterlessApp"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         assert app.view is app.feed.view
