@@ -28,6 +28,7 @@ from time import monotonic
 from typing import Final, NamedTuple
 
 from tests.tui.engines.erlang.beams import Beam, Beams, beams
+from tui.engines.erlang.boot import BOOT_WAIT_S
 
 COMMAND: Final = str(Path(__file__).parents[3] / "masterless.py")
 NODES: Final = ("depot@127.0.0.1", "depot2@127.0.0.1")
@@ -103,10 +104,17 @@ class Drill:
             await self._await_connections(inspector)
             self.totals["failed at first connection"] += (await self._counts())[1] - failed
             names = NODES if number // len(BOOTS_S) % 2 else NODES[:1]
-            await self.boot(names, BOOTS_S[number % len(BOOTS_S)])
+            delay_s = BOOTS_S[number % len(BOOTS_S)]
+            await self.boot(names, delay_s)
             self.totals["restarts"] += 1
             self.totals["reconnected"] += await self._await_connections(inspector)
-            self.totals["failed after a restart"] += (await self._counts(names))[1]
+            _, failed = await self._counts(names)
+            # Without a peer, a ring can start just while the inspector reads the boot's progress.
+            is_probed = names == NODES and delay_s > BOOT_WAIT_S
+            self.totals["rings started during a probe"] += is_probed and failed > 0
+            self.totals["failed during a probe" if is_probed else "failed after a restart"] += (
+                failed
+            )
         finally:
             await _stop(inspector, SIGNALS[number % len(SIGNALS)])
         await self._judge()
@@ -173,7 +181,8 @@ class Drill:
         harm = ["stayed in a ring", "failed after exit", "failed after a restart"]
         if not self._configuration.accepts_inspector:
             harm.append("failed at first connection")
-        reconnected = self._is_refused or totals["reconnected"] == totals["restarts"]
+        expected = totals["restarts"] - totals["rings started during a probe"]
+        reconnected = self._is_refused or totals["reconnected"] >= expected
         return reconnected and not any(totals[key] for key in harm)
 
 
