@@ -52,8 +52,8 @@ def parse_boot_progress(answer: object) -> BootProgress | None:
     """Parse the result of `BOOT_PROGRESS`, or return None if there is none."""
     match answer:
         case ("value", ((internal, provided), list(applications), int(began), int(now)), _):
-            starting = pairs(dict(pairs(applications)).get("starting", []))  # pyrefly: ignore[bad-argument-type]
-            names = tuple(sorted(str(name) for name, _ in starting))
+            sections = {str(key): value for key, value in pairs(applications)}
+            names = tuple(sorted(str(name) for name, _ in pairs(sections.get("starting", []))))
             return BootProgress(provided != "started", internal != "started", names, now - began)
         case _:
             return None

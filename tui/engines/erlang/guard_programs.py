@@ -13,9 +13,9 @@ from tui.engines.erlang.dist.terms import Atom, Term
 
 RING_PREFIX: Final = "libring_"
 """Prefix of the registered name and the ETS table of each libring ring."""
-RING_MEMBERS: Final = [
-    ((Atom("ring"), Atom("$1")), [], [(Atom("map_get"), Atom("nodes"), Atom("$1"))])
-]
+_RING_ROW: Final = (Atom("ring"), Atom("$1"))
+_RING_NODES: Final = (Atom("map_get"), Atom("nodes"), Atom("$1"))
+RING_MEMBERS: Final[Term] = [(_RING_ROW, [], [_RING_NODES])]
 """A match specification that returns the members of a libring ring without its tokens."""
 REMOVE_NODE: Final = ("Elixir.HashRing.Managed", "remove_node", 2)
 """The only function that masterless calls to change anything, and only with its own node name."""
@@ -105,7 +105,7 @@ _IS_MEMBER: Final = _apply(
     "lists",
     "all",
     _fun([variable("Members")], _apply("lists", "member", _ME, variable("Members"))),
-    _apply("ets", "select", variable("Name"), literal(RING_MEMBERS)),
+    _apply("ets", "select", variable("Name"), literal([(_RING_ROW, [], [_RING_NODES])])),
 )
 _REMOVE: Final = _apply(*REMOVE_NODE[:2], _apply("erlang", "list_to_atom", variable("Ring")), _ME)
 _LEAVE_RINGS: Final = _form(

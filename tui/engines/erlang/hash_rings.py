@@ -20,6 +20,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
+from cluster.membership.members import NodeId
 from tui.engines.erlang.calls import (
     REGISTERED,
     WATCH_DISCONNECT,
@@ -104,7 +105,7 @@ class RingGuard:
 
     def _joined_error(self, tables: list[Atom], remaining: list[Atom]) -> JoinedRingError:
         names = sorted(strip_elixir_prefix(table.removeprefix(RING_PREFIX)) for table in tables)
-        rings = f"{'ring' if len(names) == 1 else 'rings'} {joined(names)}"
+        rings = f"{'ring' if len(names) == 1 else 'rings'} {joined([*map(NodeId, names)])}"
         cause = (
             f"masterless disconnected because the libring {rings} on {self._node} assigned "
             "keys to its hidden node"
