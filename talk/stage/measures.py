@@ -454,12 +454,8 @@ def rooms_migrated(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def longest_migration(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the longest downtime of a room handover in milliseconds, on the sending node's clock."""
-    lost_writes = evidence.since.lost_us
-    return (
-        MeasuredValue(max(lost_writes) / 1e3, len(lost_writes), "handovers")
-        if lost_writes
-        else UNKNOWN
-    )
+    gaps_us = evidence.since.lost_us
+    return MeasuredValue(max(gaps_us) / 1e3, len(gaps_us), "handovers") if gaps_us else UNKNOWN
 
 
 def rooms_merged(evidence: Evidence, _args: Args) -> MeasuredValue:

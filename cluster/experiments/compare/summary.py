@@ -118,8 +118,5 @@ def _format_read_count(count: int) -> str:
 
 
 def _describe_moves(result: ArchitectureResult) -> list[str]:
-    return (
-        [f"moved {percent(result.moved_share)} of all replicas"]
-        if result.moved.places_moved
-        else []
-    )
+    share = percent(result.moved_share)
+    return [f"moved {share} of all replicas"] if result.moved.places_moved else []

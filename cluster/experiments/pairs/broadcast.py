@@ -316,11 +316,8 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
 def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
     """Return how many redundant copies of a broadcast a peer received, on average."""
     delivered = sum(trace.deliveries for trace in traces)
-    return (
-        round(sum(len(trace.duplicates_us) for trace in traces) / delivered, 2)
-        if delivered
-        else 0.0
-    )
+    duplicates = sum(len(trace.duplicates_us) for trace in traces)
+    return round(duplicates / delivered, 2) if delivered else 0.0
 
 
 def _ticks_per_second(links: int) -> float:

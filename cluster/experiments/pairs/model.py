@@ -112,10 +112,7 @@ class PairRecord(Struct, frozen=True):
         return bool(self.claims) and all(claim.held for claim in self.claims)
 
 
-_WAY_PREFIXES: Final[dict[Variant, str]] = {
-    "wrong": "wrong way: ",
-    "right": "right way: ",
-}  # verbatim
+_PREFIXES: Final[dict[Variant, str]] = {"wrong": "wrong way: ", "right": "right way: "}  # verbatim
 """Prefix of a progress line for each variant. Progress crosses process boundaries as plain strings.
 """
 
@@ -124,7 +121,7 @@ def split_progress(line: str) -> tuple[Variant | None, str]:
     """Parse a progress message into a design and the remaining text. The design is "wrong" or
     "right", depending on the message's prefix, or None if there is no such prefix.
     """
-    for way, prefix in _WAY_PREFIXES.items():
+    for way, prefix in _PREFIXES.items():
         if line.startswith(prefix):
             return way, line.removeprefix(prefix)
     return None, line
@@ -148,7 +145,7 @@ class PairRun:
     def report_progress(self, variant: Variant, text: str) -> None:
         """Report progress without adding a step to the record."""
         if self._progress is not None:
-            self._progress(f"{_WAY_PREFIXES[variant]}{text}")
+            self._progress(f"{_PREFIXES[variant]}{text}")
 
 
 class PairOutcome(Struct, frozen=True):

@@ -37,8 +37,8 @@ def so(name: str) -> Predicate:
 class Board:
     """A director with a fake clock, a set of true predicates and a log of its commands."""
 
-    def __init__(self, told: Deck, *, alone: bool = False) -> None:
-        self.director = Director(told, unattended=alone)
+    def __init__(self, told: Deck, *, unattended: bool = False) -> None:
+        self.director = Director(told, unattended=unattended)
         self.now = 1_000 * SECOND
         self.true: set[str] = set()
         self.orders: list[Order] = []

@@ -57,7 +57,7 @@ SLIDES = st.builds(
     need=NEEDS,
     question=st.sampled_from((0, 0, 0, 1)),
     appendix=st.sampled_from((False, False, True)),
-    still=st.sampled_from((False, False, False, True)),
+    skipped=st.sampled_from((False, False, False, True)),
 )
 DECKS = st.lists(SLIDES, min_size=1, max_size=6).map(
     lambda slides: Deck("", tuple(replace(s, number=n) for n, s in enumerate(slides, 1)))

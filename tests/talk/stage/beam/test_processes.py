@@ -19,7 +19,7 @@ from talk.stage.beam.cluster import BeamCluster
 from talk.stage.beam.processes import is_elixir_installed
 from tui.status.health.rooms import check_rooms
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[4]
 GONE_WITHIN_S = 20.0
 pytestmark = [
     pytest.mark.slow,
