@@ -24,7 +24,7 @@ from tui.draw.frame import Button, Frame, Ink, ink_index
 from tui.draw.panel import Box, paint_panel
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.chrome.footer import plainly
+from tui.screens.chrome.footer import spell_keys
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.chrome.tabs import BAR
@@ -175,7 +175,7 @@ def paint_keys(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -> None:
         return
     x = 1
     for key, label, action in keys:
-        cap = plainly(key, scene)
+        cap = spell_keys(key, scene)
         if x + len(cap) + len(label) + 1 >= frame.width:
             continue
         if action is not None:

@@ -346,7 +346,7 @@ def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
     """
     terms = [
         (max(term.began, evidence.since.at), term.ended or evidence.now)
-        for term in evidence.view.court.reigns
+        for term in evidence.view.court.terms
         if (term.ended or evidence.now) > evidence.since.at
     ]
     if not terms:
@@ -386,7 +386,7 @@ def rooms_served(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     if not status.total:
         return UNKNOWN
-    unhealthy = len(status.twice) + len(status.failed) + len(status.waiting)
+    unhealthy = len(status.duplicated) + len(status.failed) + len(status.waiting)
     return MeasuredValue(float(status.total - unhealthy), status.total, "rooms")
 
 
@@ -400,7 +400,9 @@ def rooms_unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
 def rooms_served_twice(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return (
-        MeasuredValue(float(len(status.twice)), status.total, "rooms") if status.total else UNKNOWN
+        MeasuredValue(float(len(status.duplicated)), status.total, "rooms")
+        if status.total
+        else UNKNOWN
     )
 
 
@@ -411,7 +413,7 @@ def rooms_on(evidence: Evidence, args: Args) -> MeasuredValue:
     if not total or name not in view.nodes:
         return UNKNOWN
     alive = room_host_liveness(view, evidence.now, agreement(view, evidence.now))
-    room_count = view.rooms.held.get(name, 0) if alive.get(name) else 0
+    room_count = view.rooms.instance_counts.get(name, 0) if alive.get(name) else 0
     return MeasuredValue(float(room_count), total, "rooms")
 
 

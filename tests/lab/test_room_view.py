@@ -27,9 +27,9 @@ def settled(on: Stage) -> bool:
     homes = {name: home_of(on.view, name, now()) for name in rooms}
     return (
         found.total == ROOMS
-        and found.well
+        and found.healthy
         and all(
-            home is not None and [p.node for p in rooms[name].places] == [home.node]
+            home is not None and [p.node for p in rooms[name].instances] == [home.node]
             for name, home in homes.items()
         )
     )
@@ -38,7 +38,7 @@ def settled(on: Stage) -> bool:
 def seen(on: Stage) -> dict[str, tuple[str, int]]:
     """Return the node and token of each room, as folded from facts."""
     return {
-        name: (room.places[0].node, room.places[0].token.number)
+        name: (room.instances[0].node, room.instances[0].token.number)
         for name, room in on.view.rooms.by_name.items()
     }
 
@@ -80,7 +80,7 @@ async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
             await on.until(lambda: settled(on), "its rooms are home again", 60)
             assert seen(on) == await told(on)
             assert {n for n, (node, _) in seen(on).items() if node == N3} == set(mine)
-            back = [f for f in on.view.rooms.flights.values() if f.to == N3]
+            back = [f for f in on.view.rooms.latest_moves.values() if f.to == N3]
             assert {f.room for f in back} == set(mine)
             assert all(f.kind == "handoff" and f.ended and f.lost_us >= 0 for f in back)
         finally:

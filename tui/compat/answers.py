@@ -48,11 +48,11 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
     away = {
         name: state
         for name, state in states.items()
-        if not state.well and not state.cut_off and not judged.doubts.get(name)
+        if not state.healthy and not state.cut_off and not judged.suspicions.get(name)
     }
     if secret := find_secret_mismatch(view, judged, now):
         return StatusLine(f"No: {secret.clause.text}", "bad", f"No: {secret.what}")
-    if judged.parted:
+    if judged.network_groups:
         return _split(judged, away)
     missed = next((t for t in view.troubles if t.code == "member-away"), None)
     if missed is not None and not away and not missed.nodes:
@@ -62,7 +62,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         summary = f"No, {joined(missed.nodes)} {verb} not answer"
         named = missed.impact.startswith(missed.nodes)
         return StatusLine(f"No, {missed.impact}." if named else f"{summary}.", "bad", summary)
-    if not away and any(judged.doubts.values()):
+    if not away and any(judged.suspicions.values()):
         return _all_run(view, judged)
     if not away and any(t.code == "links-missing" and t.alarm for t in view.troubles):
         return StatusLine("Yes, but not all of them reach each other.", "warn")
@@ -86,10 +86,10 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
 
 def _split(judged: Agreement, away: dict[NodeId, NodeState]) -> StatusLine:
     """Describe a network partition, and any nodes that are down as well."""
-    largest, *others = judged.parted
+    largest, *others = judged.network_groups
     some = ", ".join(f"{name} is {state.word}" for name, state in list(away.items())[:4])
     rest = f"; {some}" if some else ""
-    if not judged.apart and len(largest) > 1 and all(len(side) == 1 for side in others):
+    if not judged.isolated and len(largest) > 1 and all(len(side) == 1 for side in others):
         alone = [side[0] for side in others]
         verb, it = ("runs", "it") if len(alone) == 1 else ("run", "them")
         summary = f"No, {joined(alone)} {'is' if len(alone) == 1 else 'are'} cut off"
@@ -98,7 +98,7 @@ def _split(judged: Agreement, away: dict[NodeId, NodeState]) -> StatusLine:
             "bad",
             summary,
         )
-    apart = " and ".join(listed(list(side), 4) for side in judged.parted)
+    apart = " and ".join(listed(list(side), 4) for side in judged.network_groups)
     return StatusLine(
         f"No, the cluster is split: {apart} cannot reach each other{rest}.",
         "bad",
@@ -115,8 +115,8 @@ def _all_run(view: ClusterView, judged: Agreement) -> StatusLine:
 def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
     who = (
         f"all {state.observers} others agree"
-        if state.said_by == state.observers > 1
-        else f"{state.said_by} of {counted(state.observers, 'other')} say so"
+        if state.agreeing == state.observers > 1
+        else f"{state.agreeing} of {counted(state.observers, 'other')} say so"
     )
     refusals = [t for t in view.troubles if t.code == "queries-refused" and name in t.nodes]
     # Recordings of that release have no subcodes.
@@ -133,7 +133,7 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
             return StatusLine(f"{summary}.", "warn", f"No, {name} is dead and replaced")
         case "suspect":
             summary = f"Perhaps not: {name} does not answer"
-            some = f"{state.said_by} of {counted(state.observers, 'other')} suspect it"
+            some = f"{state.agreeing} of {counted(state.observers, 'other')} suspect it"
             return StatusLine(f"{summary}, {some}.", "warn", summary)
         case "gone":
             ended = "refuses our connection" if engine_info(view) else "has stopped"
@@ -187,7 +187,7 @@ def _short_of_copies(
     view: ClusterView, judged: Agreement, ring: RingTable, lacking: Shortfall
 ) -> StatusLine:
     count, have, wanted = lacking
-    where = " on one side" if judged.parted else ""
+    where = " on one side" if judged.network_groups else ""
     one = count == 1 and not ring.slots
     verb = "has" if one else "have"
     some = share_of_keys(ring, count)
@@ -200,7 +200,7 @@ def _short_of_copies(
     if have == 1:
         text = f"At risk: {some} {verb} only 1 copy that answers{where}"
         return StatusLine(f"{text}.", "bad", f"At risk: {some} {verb} 1 copy left")
-    if judged.parted:
+    if judged.network_groups:
         away = f"{wanted - have} of {wanted} copies"
         brief = f"Yes, but for some keys {away} {'is' if wanted - have == 1 else 'are'} away"
         return StatusLine(f"Yes, but {some} {verb} {away} out of reach.", "warn", brief)
@@ -257,7 +257,7 @@ def _all_owners_up(view: ClusterView, judged: Agreement, ring: RingTable, now: i
     n = max((len(owners) for owners in ring.owners), default=0)
     if n < 2:
         return StatusLine("There is one copy of each key, and no spare.", "warn")
-    if judged.parted:
+    if judged.network_groups:
         summary = "Yes, but the sides of the split have yet to exchange their writes"
         return StatusLine(f"{summary}.", "warn", "Yes, but the sides have yet to exchange writes")
     if pending := _pending_hints(view, judged):

@@ -62,7 +62,7 @@ def spoken(fact: Fact, old: Any, book: Any, audit: tuple[int, int]) -> Any:
     audit result.
     """
     payload, kind = fact.payload, KINDS[type(fact.payload)]
-    if kind.line is None or kind.gathered:
+    if kind.line is None or kind.shares_line:
         return None
     nodes = {name: NodeView(name) for name in book.lives.nodes}
     if old is not None and isinstance(payload, facts.MemberChanged):
@@ -144,7 +144,7 @@ def speak(self: ViewDraft, fact: Fact, old: Any) -> None:
     audit = (-1, 0) if self.load is None else (self.load.unreadable, self.load.audited)
     kind, phrase = KINDS[type(fact.payload)], spoken(fact, old, self.incident_log, audit)
     if phrase is not None:
-        self.log.add(fact, phrase, once=kind.once, upkeep=kind.upkeep)
+        self.log.add(fact, phrase, suppress_repeats=kind.suppress_repeats, upkeep=kind.upkeep)
 
 
 def miss(self: ViewDraft, fact: Fact, payload: facts.FactsLost) -> None:

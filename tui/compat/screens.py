@@ -250,4 +250,4 @@ def cluster_series(
     """Return one cluster-wide metric as a time series for a chart. Each point is the maximum within
     its time slot.
     """
-    return bucketed(((m.at, value(m)) for m in history), now, span_us, columns, worst=True)
+    return bucketed(((m.at, value(m)) for m in history), now, span_us, columns, use_max=True)

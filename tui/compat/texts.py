@@ -48,7 +48,7 @@ def missing_metrics_text(engine: EngineInfo, view: ClusterView | None = None) ->
         "hints": any(link.hints for link in observed.links),
         "rooms": observed.processes,
     }
-    missing = [m for m in HOME_METRICS if m not in engine.tells and not equivalents.get(m)]
+    missing = [m for m in HOME_METRICS if m not in engine.metrics and not equivalents.get(m)]
     if not missing:
         return ""
     *first, last = missing

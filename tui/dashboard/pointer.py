@@ -126,7 +126,7 @@ class Pointer:
             if text:
                 explanation.paint_explanation(frame, focused, title, text, keys)
             return
-        same_word = explanation.found_again(words, self._word)
+        same_word = explanation.relocate_word(words, self._word)
         if same_word is not None or self._word is None or self._word_on != screen:
             self._word, self._word_on = same_word or explanation.first_word(words), screen
             if self._word is None:

@@ -82,27 +82,29 @@ _HEALTH_REASONS: Final = {
 _WRITE_OUTCOMES: Final = {"not written": "not applied", "maybe written": "outcome unknown"}
 
 
-def member_changed(p: MemberChanged, fact: Fact, before: ViewDraft) -> Phrase | None:
+def member_changed(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phrase | None:
     """Return the log line for a change in a node's member list. For an external system that is
     polled, the line can't say which node caused the change.
     """
-    name, state = p.claim.name, p.claim.state
+    name, state = payload.claim.name, payload.claim.state
     node = before.nodes.get(fact.node)
     old = node.beliefs.get(name) if node is not None else None
     polled = fact.basis != "reported"
     if name == fact.node:
         return Phrase("announced that it is leaving") if state is MemberState.LEFT else None
-    by_gossip = not polled and p.teller not in (fact.node, "", name)
-    source = f" (gossip from {p.teller})" if by_gossip else ""
+    by_gossip = not polled and payload.teller not in (fact.node, "", name)
+    source = f" (gossip from {payload.teller})" if by_gossip else ""
     match state:
         case MemberState.ALIVE:
-            return _member_alive(p, old, source)
+            return _member_alive(payload, old, source)
         case MemberState.SUSPECT:
             if polled:
                 return Phrase(f"suspects {name}", "warn")
-            if p.via == "probe":
+            if payload.via == "probe":
                 return None  # The node's SuspicionRaised has more details.
-            return Phrase(f"suspects {name} in incarnation {p.claim.incarnation}{source}", "warn")
+            return Phrase(
+                f"suspects {name} in incarnation {payload.claim.incarnation}{source}", "warn"
+            )
         case MemberState.DEAD:
             secondhand = polled or by_gossip
             text = f"marked {name} as dead{source}" if secondhand else f"declared {name} dead"
@@ -111,110 +113,128 @@ def member_changed(p: MemberChanged, fact: Fact, before: ViewDraft) -> Phrase | 
             where = "its member list" if polled else "the ring"
             return Phrase(f"removed {name} from {where}{source}", "warn" if polled else "bad")
         case MemberState.LEFT:
-            if p.claim.forgotten and not polled:
+            if payload.claim.forgotten and not polled:
                 return Phrase(
-                    f"removed {name} permanently (requested on {p.claim.accuser})", "warn"
+                    f"removed {name} permanently (requested on {payload.claim.accuser})", "warn"
                 )
             return Phrase(f"learned that {name} left{source}")
 
 
-def _member_alive(p: MemberChanged, old: Belief | None, source: str) -> Phrase | None:
-    name = p.claim.name
+def _member_alive(payload: MemberChanged, old: Belief | None, source: str) -> Phrase | None:
+    name = payload.claim.name
     if old is None:
         return Phrase(f"discovered {name}{source}")
-    if p.claim.epoch > old.epoch:
+    if payload.claim.epoch > old.epoch:
         return Phrase(f"saw {name} rejoin after a restart{source}", "good")
     if old.state is MemberState.ALIVE:
         return None
     return Phrase(f"marked {name} as alive again{source}", "good")
 
 
-def probe_missed(p: ProbeMissed, *_: object) -> Phrase:
-    helpers = f", and asked {joined(sorted(p.asked, key=natural_order))} to try" if p.asked else ""
-    waited = f" within {latency(p.waited_us)}" if p.waited_us else ""
-    return Phrase(f"got no ack from {p.target}{waited}{helpers}")
+def probe_missed(payload: ProbeMissed, *_: object) -> Phrase:
+    helpers = (
+        f", and asked {joined(sorted(payload.asked, key=natural_order))} to try"
+        if payload.asked
+        else ""
+    )
+    waited = f" within {latency(payload.waited_us)}" if payload.waited_us else ""
+    return Phrase(f"got no ack from {payload.target}{waited}{helpers}")
 
 
-def suspicion_raised(p: SuspicionRaised, fact: Fact, _: ViewDraft) -> Phrase | None:
-    if p.accuser != fact.node:
+def suspicion_raised(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Phrase | None:
+    if payload.accuser != fact.node:
         return None
     # Some external systems don't report their timeout.
-    timeout = f", timeout in {duration(p.deadline - fact.at)}" if p.deadline else ""
-    reason = "connection refused" if p.evidence == "refused" else "no response"
-    return Phrase(f"suspects {p.subject}: {reason}{timeout}", "warn")
+    timeout = f", timeout in {duration(payload.deadline - fact.at)}" if payload.deadline else ""
+    reason = "connection refused" if payload.evidence == "refused" else "no response"
+    return Phrase(f"suspects {payload.subject}: {reason}{timeout}", "warn")
 
 
-def suspicion_confirmed(p: SuspicionConfirmed, fact: Fact, _: ViewDraft) -> Phrase | None:
-    if p.accuser not in ("", fact.node):
-        timeout = f", timeout in {duration(p.deadline - fact.at)}" if p.deadline > fact.at else ""
-        return Phrase(f"learned that {p.accuser} also suspects {p.subject}{timeout}", "warn")
-    if not p.confirmations:
+def suspicion_confirmed(payload: SuspicionConfirmed, fact: Fact, _: ViewDraft) -> Phrase | None:
+    if payload.accuser not in ("", fact.node):
+        timeout = (
+            f", timeout in {duration(payload.deadline - fact.at)}"
+            if payload.deadline > fact.at
+            else ""
+        )
+        return Phrase(
+            f"learned that {payload.accuser} also suspects {payload.subject}{timeout}", "warn"
+        )
+    if not payload.confirmations:
         return None
-    verb = "suspects" if p.confirmations == 1 else "suspect"
-    others = counted(p.confirmations, "other node")
-    return Phrase(f"learned that {others} also {verb} {p.subject}", "warn")
+    verb = "suspects" if payload.confirmations == 1 else "suspect"
+    others = counted(payload.confirmations, "other node")
+    return Phrase(f"learned that {others} also {verb} {payload.subject}", "warn")
 
 
-def health_changed(p: HealthChanged, *_: object) -> Phrase | None:
-    if p.old and p.new:
+def health_changed(payload: HealthChanged, *_: object) -> Phrase | None:
+    if payload.old and payload.new:
         return None
-    if not p.new:
+    if not payload.new:
         return Phrase("reset its probe timeouts", "good")
-    return Phrase(f"extended its probe timeouts: {_HEALTH_REASONS[p.why]}", "warn")
+    return Phrase(f"extended its probe timeouts: {_HEALTH_REASONS[payload.why]}", "warn")
 
 
-def fault_injected(p: FaultInjected, fact: Fact, before: ViewDraft) -> Phrase:
-    if p.subject == fact.node:
-        return Phrase(own_fault_text(p), "warn")
-    if p.kind == "partition":  # The fact names one node of one side, and all nodes of the other.
-        side = [name for name in before.nodes if name not in p.peers] or [p.subject]
-        return Phrase(f"The network split {joined(side)} from {joined(p.peers)}", "bad")
-    return Phrase(fault_sentence(p), "plain" if p.kind in ("start", "resume", "heal") else "bad")
+def fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraft) -> Phrase:
+    if payload.subject == fact.node:
+        return Phrase(own_fault_text(payload), "warn")
+    if (
+        payload.kind == "partition"
+    ):  # The fact names one node of one side, and all nodes of the other.
+        side = [name for name in before.nodes if name not in payload.peers] or [payload.subject]
+        return Phrase(f"The network split {joined(side)} from {joined(payload.peers)}", "bad")
+    return Phrase(
+        fault_sentence(payload), "plain" if payload.kind in ("start", "resume", "heal") else "bad"
+    )
 
 
-def fault_healed(p: FaultHealed, fact: Fact, _: ViewDraft) -> Phrase:
-    if p.subject == fact.node:
-        return Phrase(f"can reach {joined(p.peers) or 'all nodes'} again", "good")
-    return Phrase(fault_sentence(p), "good")
+def fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phrase:
+    if payload.subject == fact.node:
+        return Phrase(f"can reach {joined(payload.peers) or 'all nodes'} again", "good")
+    return Phrase(fault_sentence(payload), "good")
 
 
-def process_observed(p: ProcessObserved, fact: Fact, before: ViewDraft) -> Phrase | None:
-    if p.state != "gone" or before.incident_log.lives.fault_on(p.subject) is not None:
+def process_observed(payload: ProcessObserved, fact: Fact, before: ViewDraft) -> Phrase | None:
+    if payload.state != "gone" or before.incident_log.lives.fault_on(payload.subject) is not None:
         return None
     problem = " refuses connections" if fact.node == OBSERVER else "'s process exited"
-    return Phrase(f"{p.subject}{problem}", "warn")
+    return Phrase(f"{payload.subject}{problem}", "warn")
 
 
-def connection_checked(p: WindowTried, *_: object) -> Phrase | None:
-    if p.why:
-        return Phrase(f"{p.subject} isn't serving clients: its HTTP API {p.why}", "warn")
-    return Phrase(f"{p.subject} is serving clients again", "good")
+def connection_checked(payload: WindowTried, *_: object) -> Phrase | None:
+    if payload.why:
+        return Phrase(
+            f"{payload.subject} isn't serving clients: its HTTP API {payload.why}", "warn"
+        )
+    return Phrase(f"{payload.subject} is serving clients again", "good")
 
 
-def workload_counted(p: WorkloadCounted, _: Fact, before: ViewDraft) -> Phrase | None:
+def workload_counted(payload: WorkloadCounted, _: Fact, before: ViewDraft) -> Phrase | None:
     load = before.load
     known = (load.unreadable, load.audited) if load is not None else (-1, 0)
-    if p.unreadable < 0 or (p.unreadable, p.audited) == known:
+    if payload.unreadable < 0 or (payload.unreadable, payload.audited) == known:
         return None
-    if p.unreadable:
-        missing = f"{p.unreadable:,} of {p.audited:,} acknowledged writes"
+    if payload.unreadable:
+        missing = f"{payload.unreadable:,} of {payload.audited:,} acknowledged writes"
         return Phrase(f"The audit couldn't read {missing}", "bad")
-    return Phrase(f"The audit read back all {p.audited:,} acknowledged writes", "good")
+    return Phrase(f"The audit read back all {payload.audited:,} acknowledged writes", "good")
 
 
-def ring_changed(p: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
-    if p.ring.led:
-        return slots_phrase(before.incident_log.lives.node(fact.node).table, p.ring, fact.node)
-    text = f"switched to a ring of {counted(len(p.ring.members), 'node')}"
-    if p.gained:
-        text += f", gaining {counted(p.gained, 'partition')}"
-    if p.lost:
-        text += f", releasing {counted(p.lost, 'partition')}"
+def ring_changed(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
+    if payload.ring.led:
+        return slots_phrase(
+            before.incident_log.lives.node(fact.node).table, payload.ring, fact.node
+        )
+    text = f"switched to a ring of {counted(len(payload.ring.members), 'node')}"
+    if payload.gained:
+        text += f", gaining {counted(payload.gained, 'partition')}"
+    if payload.lost:
+        text += f", releasing {counted(payload.lost, 'partition')}"
     return Phrase(text)
 
 
-def drain_progressed(p: DrainProgressed, *_: object) -> Phrase:
-    drain = p.row
+def drain_progressed(payload: DrainProgressed, *_: object) -> Phrase:
+    drain = payload.row
     text = "is draining before it leaves" if drain.leaving else "is draining"
     if drain.partitions:
         text += f": {counted(drain.partitions, 'partition')} to transfer"
@@ -223,9 +243,9 @@ def drain_progressed(p: DrainProgressed, *_: object) -> Phrase:
     return Phrase(f"{text}, waiting for {drain.waiting_on}" if drain.waiting_on else text)
 
 
-def drain_ended(p: DrainEnded, *_: object) -> Phrase:
-    drain = p.row
-    match p.how:
+def drain_ended(payload: DrainEnded, *_: object) -> Phrase:
+    drain = payload.row
+    match payload.how:
         case "drained":
             outcome = "is leaving" if drain.leaving else "stays without partitions"
             return Phrase(f"finished draining and {outcome}", "good")
@@ -238,191 +258,212 @@ def drain_ended(p: DrainEnded, *_: object) -> Phrase:
             return Phrase("owns partitions again")
 
 
-def hint_stored(p: HintStored, *_: object) -> Phrase | None:
-    if p.depth not in (1, 10, 100, 1_000, 10_000):
+def hint_stored(payload: HintStored, *_: object) -> Phrase | None:
+    if payload.depth not in (1, 10, 100, 1_000, 10_000):
         return None
-    total = f" ({p.depth:,} in total)" if p.depth > 1 else ""
-    return Phrase(f"stored a hint for {p.target}: {p.key}{total}")
+    total = f" ({payload.depth:,} in total)" if payload.depth > 1 else ""
+    return Phrase(f"stored a hint for {payload.target}: {payload.key}{total}")
 
 
-def hints_delivered(p: HintsDelivered, *_: object) -> Phrase | None:
-    hints = "hint" if p.delivered == 1 else f"{p.delivered:,} hints"
-    if p.delivered and not p.remaining:
-        return Phrase(f"delivered its last {hints} to {p.target}", "good")
-    if p.delivered < MANY_HINTS:
+def hints_delivered(payload: HintsDelivered, *_: object) -> Phrase | None:
+    hints = "hint" if payload.delivered == 1 else f"{payload.delivered:,} hints"
+    if payload.delivered and not payload.remaining:
+        return Phrase(f"delivered its last {hints} to {payload.target}", "good")
+    if payload.delivered < MANY_HINTS:
         return None
-    return Phrase(f"delivered {hints} to {p.target}, {p.remaining:,} left")
+    return Phrase(f"delivered {hints} to {payload.target}, {payload.remaining:,} left")
 
 
-def hints_handed_over(p: HintsHandedOver, *_: object) -> Phrase | None:
-    if p.remaining or not p.count:
+def hints_handed_over(payload: HintsHandedOver, *_: object) -> Phrase | None:
+    if payload.remaining or not payload.count:
         return None
-    return Phrase(f"transferred its last hints for {p.target} to other nodes", "good")
+    return Phrase(f"transferred its last hints for {payload.target} to other nodes", "good")
 
 
-def operation_finished(p: OperationFinished, fact: Fact, before: ViewDraft) -> Phrase | None:
+def operation_finished(payload: OperationFinished, fact: Fact, before: ViewDraft) -> Phrase | None:
     """Describe one failed attempt. The client can still retry the operation through another node."""
-    if p.outcome in ("ok", "absent"):
+    if payload.outcome in ("ok", "absent"):
         return None
     node = before.nodes.get(fact.node)
     uses_quorums = node is None or node.architecture == "masterless"
     failed = "had no quorum for" if uses_quorums else "failed"
-    if p.kind == "get":
-        return Phrase(f"{failed} one read attempt: {p.key}", "warn")
-    acks = f", {counted(len(p.replicas), 'ack')}" if p.replicas else ""
-    outcome = _WRITE_OUTCOMES.get(p.outcome, p.outcome)
-    return Phrase(f"{failed} one write attempt: {p.key} ({outcome}{acks})", "warn")
+    if payload.kind == "get":
+        return Phrase(f"{failed} one read attempt: {payload.key}", "warn")
+    acks = f", {counted(len(payload.replicas), 'ack')}" if payload.replicas else ""
+    outcome = _WRITE_OUTCOMES.get(payload.outcome, payload.outcome)
+    return Phrase(f"{failed} one write attempt: {payload.key} ({outcome}{acks})", "warn")
 
 
-def tree_compared(p: TreeCompared, *_: object) -> Phrase | None:
-    if p.keys_repaired:
-        keys = counted(p.keys_repaired, "key")
-        return Phrase(f"repaired {keys} by anti-entropy with {p.peer}", "warn")
-    if p.left:
+def tree_compared(payload: TreeCompared, *_: object) -> Phrase | None:
+    if payload.keys_repaired:
+        keys = counted(payload.keys_repaired, "key")
+        return Phrase(f"repaired {keys} by anti-entropy with {payload.peer}", "warn")
+    if payload.left:
         return None
-    return Phrase(f"ran anti-entropy with {p.peer}: {counted(p.partitions, 'partition')} in sync")
+    return Phrase(
+        f"ran anti-entropy with {payload.peer}: {counted(payload.partitions, 'partition')} in sync"
+    )
 
 
-def tree_rebuilt(p: TreeRebuilt, *_: object) -> Phrase | None:
-    if not p.mended:
+def tree_rebuilt(payload: TreeRebuilt, *_: object) -> Phrase | None:
+    if not payload.mended:
         return None
-    leaves = counted(p.mended, "leaf", "leaves")
+    leaves = counted(payload.mended, "leaf", "leaves")
     return Phrase(f"rebuilt its Merkle tree: {leaves} didn't match the data on disk", "bad")
 
 
-def record_corrupted(p: RecordCorrupted, *_: object) -> Phrase:
-    records = counted(p.count, f"corrupt {p.what} record")
+def record_corrupted(payload: RecordCorrupted, *_: object) -> Phrase:
+    records = counted(payload.count, f"corrupt {payload.what} record")
     return Phrase(f"found {records} on its disk", "bad")
 
 
-def copies_dropped(p: CopiesDropped, *_: object) -> Phrase:
-    keys = counted(p.keys, "key")
-    return Phrase(f"deleted {keys} of partition {p.partition}, which it no longer owns")
+def copies_dropped(payload: CopiesDropped, *_: object) -> Phrase:
+    keys = counted(payload.keys, "key")
+    return Phrase(f"deleted {keys} of partition {payload.partition}, which it no longer owns")
 
 
-def hints_expired(p: HintsExpired, *_: object) -> Phrase:
-    hints = counted(p.count, "expired hint")
-    return Phrase(f"dropped {hints} for {p.target}, leaving the repair to anti-entropy", "bad")
+def hints_expired(payload: HintsExpired, *_: object) -> Phrase:
+    hints = counted(payload.count, "expired hint")
+    return Phrase(
+        f"dropped {hints} for {payload.target}, leaving the repair to anti-entropy", "bad"
+    )
 
 
-def node_started(p: NodeStarted, *_: object) -> Phrase:
-    restored = f", {counted(p.restored_keys, 'key')} loaded from disk" if p.restored_keys else ""
-    return Phrase(f"started (process {p.pid}{restored})", "good")
+def node_started(payload: NodeStarted, *_: object) -> Phrase:
+    restored = (
+        f", {counted(payload.restored_keys, 'key')} loaded from disk"
+        if payload.restored_keys
+        else ""
+    )
+    return Phrase(f"started (process {payload.pid}{restored})", "good")
 
 
-def stall_noticed(p: StallNoticed, *_: object) -> Phrase | None:
-    if p.late_us < QUIET_STALL_US:
+def stall_noticed(payload: StallNoticed, *_: object) -> Phrase | None:
+    if payload.late_us < QUIET_STALL_US:
         return None
-    return Phrase(f"stalled for {duration(p.late_us)}", "warn")
+    return Phrase(f"stalled for {duration(payload.late_us)}", "warn")
 
 
-def facts_lost(p: FactsLost, fact: Fact, _: ViewDraft) -> Phrase | None:
-    if not p.count:
+def facts_lost(payload: FactsLost, fact: Fact, _: ViewDraft) -> Phrase | None:
+    if not payload.count:
         return None
     if fact.node in (LAB, OBSERVER):
-        return Phrase(f"The dashboard missed {counted(p.count, 'fact')}", "warn")
-    return Phrase(f"reported {counted(p.count, 'fact')} that the dashboard missed", "warn")
+        return Phrase(f"The dashboard missed {counted(payload.count, 'fact')}", "warn")
+    return Phrase(f"reported {counted(payload.count, 'fact')} that the dashboard missed", "warn")
 
 
-def kind_unknown(p: KindUnknown, *_: object) -> Phrase:
-    kind = f"kind {p.kind}" if p.kind else "an unnamed kind"
+def kind_unknown(payload: KindUnknown, *_: object) -> Phrase:
+    kind = f"kind {payload.kind}" if payload.kind else "an unnamed kind"
     return Phrase(f"reported a fact of {kind}, which this version doesn't support", "muted")
 
 
-def _has_legacy_explanation(p: MessageDropped) -> bool:
+def _has_legacy_explanation(payload: MessageDropped) -> bool:
     """Return whether the report of a dropped message has its reason as free text in `detail`. Nodes
     of release 0.1 send such text instead of a reason code.
     """
-    return " " in p.detail
+    return " " in payload.detail
 
 
-def message_dropped(p: MessageDropped, *_: object) -> Phrase | None:
-    if p.reason in ("cut", "loss"):
+def message_dropped(payload: MessageDropped, *_: object) -> Phrase | None:
+    if payload.reason in ("cut", "loss"):
         return None
-    if p.reason == "foreign" and (p.code or _has_legacy_explanation(p)):
-        return Phrase(f"rejected a message: {p.detail}", "warn")
-    return Phrase(f"dropped a message from {p.peer}: {p.reason}", "warn")
+    if payload.reason == "foreign" and (payload.code or _has_legacy_explanation(payload)):
+        return Phrase(f"rejected a message: {payload.detail}", "warn")
+    return Phrase(f"dropped a message from {payload.peer}: {payload.reason}", "warn")
 
 
-def messages_missed(p: MessagesMissed, *_: object) -> Phrase:
-    count = counted(p.count, "message")
-    return Phrase(f"missed {count} from {p.origin} that can't be recovered", "bad")
+def messages_missed(payload: MessagesMissed, *_: object) -> Phrase:
+    count = counted(payload.count, "message")
+    return Phrase(f"missed {count} from {payload.origin} that can't be recovered", "bad")
 
 
-def topic_published(p: TopicPublished, *_: object) -> Phrase | None:
+def topic_published(payload: TopicPublished, *_: object) -> Phrase | None:
     """Return the log line for a published message that was sent directly to each subscriber. Return
     None for a message that was broadcast.
     """
-    if p.number:
+    if payload.number:
         return None
-    remote = sum(p.apart.values())
-    subscribers, sent = counted(remote + p.subscribers, "subscriber"), counted(remote, "message")
-    return Phrase(f"published to {subscribers} of {p.topic} separately: {sent} on the wire")
+    remote = sum(payload.apart.values())
+    subscribers, sent = (
+        counted(remote + payload.subscribers, "subscriber"),
+        counted(remote, "message"),
+    )
+    return Phrase(f"published to {subscribers} of {payload.topic} separately: {sent} on the wire")
 
 
-def topic_delivered(p: TopicDelivered, *_: object) -> Phrase | None:
+def topic_delivered(payload: TopicDelivered, *_: object) -> Phrase | None:
     """Return the log line for a message that was recovered after the broadcast tree failed to
     deliver it.
     """
-    if not p.mended:
+    if not payload.mended:
         return None
-    return Phrase(f"recovered a message of {p.origin} on {p.topic} from {p.came_from}")
+    return Phrase(
+        f"recovered a message of {payload.origin} on {payload.topic} from {payload.came_from}"
+    )
 
 
-def flow_started(p: FlowStarted, *_: object) -> Phrase:
-    return Phrase(f"started {', '.join(p.stages)} of flow {p.flow} ({WAYS[p.way]})", "good")
+def flow_started(payload: FlowStarted, *_: object) -> Phrase:
+    return Phrase(
+        f"started {', '.join(payload.stages)} of flow {payload.flow} ({WAYS[payload.way]})", "good"
+    )
 
 
-def flow_stopped(p: FlowStopped, *_: object) -> Phrase:
-    queued = sum(stage.queue for stage in p.rows)
+def flow_stopped(payload: FlowStopped, *_: object) -> Phrase:
+    queued = sum(stage.queue for stage in payload.rows)
     dropped = f", dropping {counted(queued, 'queued item')}" if queued else ""
-    return Phrase(f"stopped flow {p.flow}{dropped}", "warn" if queued else "plain")
+    return Phrase(f"stopped flow {payload.flow}{dropped}", "warn" if queued else "plain")
 
 
-def flow_overflowed(p: FlowOverflowed, *_: object) -> Phrase:
-    full = f"{p.stage} of flow {p.flow} is full ({p.limit:,})"
+def flow_overflowed(payload: FlowOverflowed, *_: object) -> Phrase:
+    full = f"{payload.stage} of flow {payload.flow} is full ({payload.limit:,})"
     return Phrase(f"is rejecting items: {full}", "warn")
 
 
-def flow_lost(p: FlowLost, *_: object) -> Phrase:
-    route = f"of flow {p.flow} that {p.stage} sent to {p.to}"
-    if p.count < 0:
-        return Phrase(f"recovered {counted(-p.count, 'item')} {route}")
-    return Phrase(f"lost {counted(p.count, 'item')} {route}", "bad")
+def flow_lost(payload: FlowLost, *_: object) -> Phrase:
+    route = f"of flow {payload.flow} that {payload.stage} sent to {payload.to}"
+    if payload.count < 0:
+        return Phrase(f"recovered {counted(-payload.count, 'item')} {route}")
+    return Phrase(f"lost {counted(payload.count, 'item')} {route}", "bad")
 
 
-def master_chosen(p: MasterChosen, fact: Fact, _: ViewDraft) -> Phrase:
-    text = f"follows {p.master}" if p.master else "has no master"
-    if p.master == fact.node:
+def master_chosen(payload: MasterChosen, fact: Fact, _: ViewDraft) -> Phrase:
+    text = f"follows {payload.master}" if payload.master else "has no master"
+    if payload.master == fact.node:
         text = "considers itself the master"
-    in_term = f" in term {p.term}" if p.term else ""
-    return Phrase(f"{text}{in_term}: {p.why}", "plain" if p.master else "warn")
+    in_term = f" in term {payload.term}" if payload.term else ""
+    return Phrase(f"{text}{in_term}: {payload.why}", "plain" if payload.master else "warn")
 
 
-def term_refused(p: TermRefused, *_: object) -> Phrase:
-    return Phrase(f"rejected a write from {p.master}: term {p.term} is older than {p.promised}")
+def term_refused(payload: TermRefused, *_: object) -> Phrase:
+    return Phrase(
+        f"rejected a write from {payload.master}: term {payload.term} is older than {payload.promised}"
+    )
 
 
-def writes_discarded(p: WritesDiscarded, *_: object) -> Phrase:
-    writes = counted(p.count, "write")
-    return Phrase(f"discarded {writes} that it accepted as master, to follow {p.master}", "bad")
+def writes_discarded(payload: WritesDiscarded, *_: object) -> Phrase:
+    writes = counted(payload.count, "write")
+    return Phrase(
+        f"discarded {writes} that it accepted as master, to follow {payload.master}", "bad"
+    )
 
 
-def name_claimed(p: NameClaimed, *_: object) -> Phrase:
-    above = f", above {p.over.node}'s {p.over.number}" if p.over.number else ""
-    return Phrase(f"claimed {p.room} with token {p.token.number}{above}")
+def name_claimed(payload: NameClaimed, *_: object) -> Phrase:
+    above = f", above {payload.over.node}'s {payload.over.number}" if payload.over.number else ""
+    return Phrase(f"claimed {payload.room} with token {payload.token.number}{above}")
 
 
-def name_fenced(p: NameFenced, *_: object) -> Phrase:
-    holder = f" of {p.by.node}" if p.by.node else ""  # A node might remember only the number.
-    newer = f"token {p.by.number}{holder} is above {p.token.number}"
-    return Phrase(f"is fenced off from {p.room}: {newer}", "warn")
+def name_fenced(payload: NameFenced, *_: object) -> Phrase:
+    holder = (
+        f" of {payload.by.node}" if payload.by.node else ""
+    )  # A node might remember only the number.
+    newer = f"token {payload.by.number}{holder} is above {payload.token.number}"
+    return Phrase(f"is fenced off from {payload.room}: {newer}", "warn")
 
 
-def room_started(p: RoomStarted, *_: object) -> Phrase:
-    room, took = p.room, latency(p.took_us)
-    state = f"{size(p.bytes)} of state" if p.bytes else "no state"
-    match p.why:
+def room_started(payload: RoomStarted, *_: object) -> Phrase:
+    room, took = payload.room, latency(payload.took_us)
+    state = f"{size(payload.bytes)} of state" if payload.bytes else "no state"
+    match payload.why:
         case "opened":
             text = f"opened {room}"
         case "crashed":
@@ -438,9 +479,9 @@ def room_started(p: RoomStarted, *_: object) -> Phrase:
     return Phrase(text, "good")
 
 
-def room_exited(p: RoomExited, *_: object) -> Phrase:
-    room, detail = p.room, f": {p.detail}" if p.detail else ""
-    match p.why:
+def room_exited(payload: RoomExited, *_: object) -> Phrase:
+    room, detail = payload.room, f": {payload.detail}" if payload.detail else ""
+    match payload.why:
         case "closed":
             return Phrase(f"closed {room}")
         case "crashed":
@@ -455,27 +496,33 @@ def room_exited(p: RoomExited, *_: object) -> Phrase:
             return Phrase(f"stopped restarting {room}{detail}", "bad")
 
 
-def room_moved(p: RoomMoved, *_: object) -> Phrase:
-    forwarded = f", {counted(p.waited, 'message')} forwarded" if p.waited else ""
-    return Phrase(f"moved {p.room} to {p.to}: {latency(p.lost_us)} of downtime{forwarded}")
+def room_moved(payload: RoomMoved, *_: object) -> Phrase:
+    forwarded = f", {counted(payload.waited, 'message')} forwarded" if payload.waited else ""
+    return Phrase(
+        f"moved {payload.room} to {payload.to}: {latency(payload.lost_us)} of downtime{forwarded}"
+    )
 
 
-def supervisor_escalated(p: SupervisorEscalated, *_: object) -> Phrase:
-    crashes = f"{counted(p.restarts, 'crash', 'crashes')} within {duration(p.window_us)}"
-    if p.level >= 2:
-        return Phrase(f"stopped restarting {p.room}: its supervisor failed after {crashes}", "bad")
-    rooms = counted(p.children, "room")
-    return Phrase(f"restarted the supervisor of {p.room} and its {rooms}: {crashes}", "bad")
+def supervisor_escalated(payload: SupervisorEscalated, *_: object) -> Phrase:
+    crashes = (
+        f"{counted(payload.restarts, 'crash', 'crashes')} within {duration(payload.window_us)}"
+    )
+    if payload.level >= 2:
+        return Phrase(
+            f"stopped restarting {payload.room}: its supervisor failed after {crashes}", "bad"
+        )
+    rooms = counted(payload.children, "room")
+    return Phrase(f"restarted the supervisor of {payload.room} and its {rooms}: {crashes}", "bad")
 
 
-def room_counted(p: RoomCounted, *_: object) -> Phrase:
-    text = f"{p.room} has {p.held} of the {p.acknowledged} answers that it acknowledged"
-    return Phrase(text, "good" if p.held >= p.acknowledged else "bad")
+def room_counted(payload: RoomCounted, *_: object) -> Phrase:
+    text = f"{payload.room} has {payload.held} of the {payload.acknowledged} answers that it acknowledged"
+    return Phrase(text, "good" if payload.held >= payload.acknowledged else "bad")
 
 
-def observed(p: Observation, _: Fact, before: ViewDraft) -> Phrase | None:
+def observed(payload: Observation, _: Fact, before: ViewDraft) -> Phrase | None:
     # Observations expire when the last node stops responding, which is not a change in the system.
-    return observation_phrase(before.observed, p) if _has_reporters(before) else None
+    return observation_phrase(before.observed, payload) if _has_reporters(before) else None
 
 
 def _has_reporters(view: ViewDraft) -> bool:
@@ -487,18 +534,18 @@ def _any_marked_dead(view: ViewDraft, names: tuple[NodeId, ...]) -> bool:
     return any(row[name].state is MemberState.DEAD for row in rows for name in names if name in row)
 
 
-def service_observed(p: ServiceObserved, _: Fact, before: ViewDraft) -> Phrase | None:
+def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Phrase | None:
     """Return a log line about a change in an external system's health.
 
     The line describes the most severe new problem. If no problem is new, it describes a problem
     that has ended.
     """
     known = {(t.code, t.nodes) for t in before.troubles}
-    for trouble in p.troubles:
+    for trouble in payload.troubles:
         if (trouble.code, trouble.nodes) not in known:
             return Phrase(trouble_text(trouble), "bad" if trouble.alarm else "plain")
-    now = {(t.code, t.nodes) for t in p.troubles}
-    troubled = {name for t in p.troubles if t.alarm for name in t.nodes}
+    now = {(t.code, t.nodes) for t in payload.troubles}
+    troubled = {name for t in payload.troubles if t.alarm for name in t.nodes}
     # A problem isn't resolved if the same nodes now have another one.
     resolved = [
         t for t in before.troubles

@@ -222,7 +222,7 @@ def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeVi
         since=old.since if same else fact.at,
         accuser=claim.accuser,
         via=payload.via,
-        teller=payload.teller,
+        learned_from=payload.teller,
         deadline=old.deadline if same_suspicion else 0,
         confirmations=old.confirmations if same_suspicion else 0,
     )

@@ -87,7 +87,7 @@ def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowSta
 
 
 def broadcasts_after(
-    known: Broadcasts, fact: Fact, payload: TopicPublished | TopicDelivered
+    previous: Broadcasts, fact: Fact, payload: TopicPublished | TopicDelivered
 ) -> Broadcasts:
     """Record a publish or delivery event in the route that a broadcast took through the cluster.
 
@@ -96,9 +96,9 @@ def broadcasts_after(
     messages that a new node receives would displace the current ones.
     """
     if isinstance(payload, TopicPublished):
-        return _with_broadcast(known, _published(known, fact, payload))
-    broadcast = _delivered(known, fact, payload)
-    return known if broadcast is None else _with_broadcast(known, broadcast)
+        return _with_broadcast(previous, _published(previous, fact, payload))
+    broadcast = _delivered(previous, fact, payload)
+    return previous if broadcast is None else _with_broadcast(previous, broadcast)
 
 
 def _identity(broadcast: Broadcast) -> tuple[str, int, int, int]:
@@ -123,8 +123,8 @@ def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> B
         at=fact.at,
         bytes=payload.bytes,
         subscribers=payload.subscribers,
-        told=True,
-        apart=payload.apart,
+        origin_reported=True,
+        direct_messages=payload.apart,
     )
     old = _find(broadcasts, new)
     return new if old is None else replace(new, legs=old.legs)
@@ -144,12 +144,12 @@ def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> B
         at=fact.at,
         took_us=payload.took_us,
         subscribers=payload.subscribers,
-        mended=payload.mended,
+        repaired=payload.mended,
     )
     # A restarted node can receive a message again, and only its latest report counts.
     legs = [item for item in broadcast.legs if item.node != fact.node]
     legs = sorted([*legs, leg], key=lambda item: (item.hops, item.at, item.node))
-    began = broadcast.at if broadcast.told else min(broadcast.at, at)
+    began = broadcast.at if broadcast.origin_reported else min(broadcast.at, at)
     return replace(broadcast, at=began, legs=tuple(legs[:LEGS_MAX]))
 
 

@@ -156,9 +156,9 @@ def size(count: float) -> str:
     return f"{count / 1e6:,.1f} MB"
 
 
-def counted(count: int, one: str, many: str = "") -> str:
+def counted(count: int, singular: str, plural: str = "") -> str:
     """Return a count with the singular or plural noun, such as "1 hint" or "1,204 hints"."""
-    return f"{count:,} {one if count == 1 else many or one + 's'}"
+    return f"{count:,} {singular if count == 1 else plural or singular + 's'}"
 
 
 def share_of_keys(ring: RingTable, partitions: int) -> str:
@@ -183,15 +183,15 @@ NAME: Final = re.compile(r"[\w.+~-]+@[\w.:+~-]*\w|[\w.@-]*\w")
 """Matches a word that could be a node name. The host in NAME@HOST can be an IPv6 address."""
 
 
-def listed(names: tuple[NodeId, ...] | list[NodeId], most: int = 5) -> str:
-    """Join names with spaces, or return their count if there are more than `most`."""
-    return " ".join(names) if len(names) <= most else f"{len(names)} nodes"
+def listed(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
+    """Join names with spaces, or return their count if there are more than `limit`."""
+    return " ".join(names) if len(names) <= limit else f"{len(names)} nodes"
 
 
-def joined(names: tuple[NodeId, ...] | list[NodeId], most: int = 5) -> str:
-    """Join names as in "n3 and n4", or return their count if there are more than `most`."""
-    if len(names) < 2 or len(names) > most:
-        return listed(names, most)
+def joined(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
+    """Join names as in "n3 and n4", or return their count if there are more than `limit`."""
+    if len(names) < 2 or len(names) > limit:
+        return listed(names, limit)
     return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
@@ -250,11 +250,11 @@ def agreeing(names: Sized, singular: str, plural: str) -> str:
     return singular if len(names) == 1 else plural
 
 
-def with_verb(names: Sequence[NodeId], singular: str, plural: str, most: int = 5) -> str:
-    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `most`
+def with_verb(names: Sequence[NodeId], singular: str, plural: str, limit: int = 5) -> str:
+    """Join node names and append the matching verb form, as in "n3 and n4 are". More than `limit`
     nodes are counted instead of listed.
     """
-    return f"{joined(list(names), most)} {agreeing(names, singular, plural)}"
+    return f"{joined(list(names), limit)} {agreeing(names, singular, plural)}"
 
 
 def capitalized(text: str) -> str:

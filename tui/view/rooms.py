@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, Literal
 
+import msgspec
 from msgspec import Struct
 
 from cluster.facts import Fact, StartReason
@@ -35,7 +36,7 @@ BURST_US: Final = 1_500_000
 """Similar room events of one node share a log line if they are at most this far apart."""
 
 
-class RoomPlace(Struct, frozen=True):
+class RoomInstance(Struct, frozen=True):
     """One instance of a room, as its node reported it."""
 
     node: NodeId
@@ -57,15 +58,15 @@ class RoomView(Struct, frozen=True):
     """The known state of one room."""
 
     name: str
-    spot: int
+    ring_position: int = msgspec.field(name="spot")
     """The room's position on the hash ring, from 0 to 2**32."""
     behaviour: str = ""
-    places: tuple[RoomPlace, ...] = ()
+    instances: tuple[RoomInstance, ...] = msgspec.field(name="places", default=())
     """The room's instances. There are two if it runs on both sides of a split, and none while it
     has no host.
     """
     since: int = 0
-    """The time at which the nodes in `places` last changed."""
+    """The time at which the nodes in `instances` last changed."""
     why: StartReason | Literal[""] = ""
     """The reason for the last start. Empty if the room started before the dashboard connected."""
     took_us: int = 0
@@ -83,7 +84,7 @@ class RoomMove(Struct, frozen=True):
     """A move of a room between nodes: a handoff, a takeover after a death, or a merge."""
 
     room: str
-    spot: int
+    ring_position: int = msgspec.field(name="spot")
     kind: RoomMoveKind
     source: NodeId
     to: NodeId
@@ -174,13 +175,13 @@ class RoomsView(Struct, frozen=True):
     """All known rooms."""
 
     by_name: dict[str, RoomView] = {}
-    odd: dict[str, None] = {}
+    irregular: dict[str, None] = msgspec.field(name="odd", default={})
     """Names of the rooms that don't have exactly one serving instance. Health checks read only
     these.
     """
-    held: dict[NodeId, int] = {}
+    instance_counts: dict[NodeId, int] = msgspec.field(name="held", default={})
     """Number of room instances on each node, including dead nodes."""
-    flights: dict[str, RoomMove] = {}
+    latest_moves: dict[str, RoomMove] = msgspec.field(name="flights", default={})
     """The latest move of each room, in order of start time."""
     recoveries: tuple[RoomsRecovery, ...] = ()
     """The last `RECOVERIES_MAX` recoveries, oldest first."""

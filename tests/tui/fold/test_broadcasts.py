@@ -62,7 +62,7 @@ def broadcast() -> Telling:
 def test_broadcast_path_lists_links_in_hop_order() -> None:
     (found,) = broadcast().view().broadcasts["show"]
     assert (found.origin, found.number, found.at, found.bytes) == (N1, 1, START, 500)
-    assert [(leg.came_from, leg.node, leg.hops, leg.mended) for leg in found.legs] == [
+    assert [(leg.came_from, leg.node, leg.hops, leg.repaired) for leg in found.legs] == [
         (N1, N2, 1, False),
         (N2, N3, 2, False),
         (N2, N4, 2, True),

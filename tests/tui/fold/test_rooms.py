@@ -71,7 +71,7 @@ def started(node: NodeId, number: int, why: str = "opened") -> tuple[NodeId, Pay
 
 
 def where(view: ClusterView, room: str = "room-7") -> dict[NodeId, str]:
-    return {place.node: place.state for place in view.rooms.by_name[room].places}
+    return {place.node: place.state for place in view.rooms.by_name[room].instances}
 
 
 def recount(view: ClusterView) -> None:
@@ -79,13 +79,13 @@ def recount(view: ClusterView) -> None:
     held: dict[NodeId, int] = {}
     odd: set[str] = set()
     for room in view.rooms.by_name.values():
-        if [place.state for place in room.places] != ["serving"]:
+        if [place.state for place in room.instances] != ["serving"]:
             odd.add(room.name)
-        assert len({place.node for place in room.places}) == len(room.places)
-        for place in room.places:
+        assert len({place.node for place in room.instances}) == len(room.instances)
+        for place in room.instances:
             held[place.node] = held.get(place.node, 0) + 1
-    assert {name: count for name, count in view.rooms.held.items() if count} == held
-    assert set(view.rooms.odd) == odd
+    assert {name: count for name, count in view.rooms.instance_counts.items() if count} == held
+    assert set(view.rooms.irregular) == odd
 
 
 # --- one room -----------------------------------------------------------------------------------
@@ -96,7 +96,7 @@ def test_room_is_starting_after_its_claim_and_serving_after_its_start() -> None:
     assert where(told(claim)) == {N1: "starting"}
     view = told(claim, started(N1, 1))
     assert where(view) == {N1: "serving"}
-    assert view.rooms.odd == {}
+    assert view.rooms.irregular == {}
     assert "room-7" in view.events[-1].text
 
 
@@ -105,11 +105,11 @@ def test_handoff_moves_the_room_and_records_its_downtime() -> None:
     end = (N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2))
     view = told(started(N1, 1), begin)
     assert where(view) == {N1: "moving"}
-    flight = view.rooms.flights["room-7"]
+    flight = view.rooms.latest_moves["room-7"]
     assert (flight.source, flight.to, flight.ended) == (N1, N2, 0)
     view = told(started(N1, 1), begin, started(N2, 2, "moved"), end)
     assert where(view) == {N2: "serving"}
-    flight = view.rooms.flights["room-7"]
+    flight = view.rooms.latest_moves["room-7"]
     assert flight.ended
     assert flight.lost_us == 4_000
     assert view.rooms.by_name["room-7"].lost_us == 4_000
@@ -123,7 +123,7 @@ def test_handoff_facts_are_accepted_in_any_order() -> None:
     for order in ([begin, start, end], [start, begin, end], [begin, end, start]):
         view = told(started(N1, 1), *order)
         assert where(view) == {N2: "serving"}
-        assert view.rooms.odd == {}
+        assert view.rooms.irregular == {}
         recount(view)
 
 
@@ -148,7 +148,7 @@ def test_failed_handoff_leaves_the_room_on_its_node() -> None:
         (N1, RoomMoveFailed("room-7", Token(1, N1, 7), N2, "n2 is leaving")),
     )
     assert where(view) == {N1: "serving"}
-    assert view.rooms.flights["room-7"].stayed
+    assert view.rooms.latest_moves["room-7"].stayed
 
 
 def test_a_crashed_room_has_no_process_until_it_starts_again() -> None:
@@ -173,8 +173,8 @@ def test_exit_of_an_older_process_does_not_stop_a_newer_process() -> None:
 def test_two_nodes_that_serve_one_name_are_both_shown() -> None:
     view = told(started(N1, 1), started(N2, 2, "died"))
     assert where(view) == {N1: "serving", N2: "serving"}
-    assert "room-7" in view.rooms.odd
-    old = view.rooms.by_name["room-7"].places[0]
+    assert "room-7" in view.rooms.irregular
+    old = view.rooms.by_name["room-7"].instances[0]
     assert old.outrun
 
 
@@ -183,7 +183,7 @@ def test_fenced_process_does_not_serve_until_it_wins() -> None:
     win = (N1, NameWon("room-7", Token(3, N1, 7), Token(2, N2, 7)))
     fenced = told(started(N1, 1), fence)
     assert where(fenced) == {N1: "starting"}
-    assert fenced.rooms.by_name["room-7"].places[0].outrun
+    assert fenced.rooms.by_name["room-7"].instances[0].outrun
     assert where(told(started(N1, 1), fence, win)) == {N1: "serving"}
 
 
@@ -191,13 +191,13 @@ def test_failed_room_that_is_reopened_elsewhere_has_one_location() -> None:
     failed = (N1, RoomExited("room-7", Token(1, N1, 7), "failed"))
     view = told(started(N1, 1), failed, started(N2, 2))
     assert where(view) == {N2: "serving"}
-    assert view.rooms.odd == {}
+    assert view.rooms.irregular == {}
 
 
 def test_checkpoint_updates_only_the_size() -> None:
     view = told(started(N1, 1), (N1, RoomCheckpointed("room-7", Token(1, N1, 7), 999, 3)))
     room = view.rooms.by_name["room-7"]
-    assert room.places[0].bytes == 999
+    assert room.instances[0].bytes == 999
     assert len(room.trail) == 1
 
 
@@ -211,7 +211,7 @@ def test_move_of_an_unknown_room_creates_no_room() -> None:
 
 def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -> None:
     before = len(
-        [r for r in view_at(CALM, fallen).rooms.by_name.values() if r.places[0].node == N4]
+        [r for r in view_at(CALM, fallen).rooms.by_name.values() if r.instances[0].node == N4]
     )
     (recovery,) = view_at(EMPTYING, fallen).rooms.recoveries
     assert (recovery.node, recovery.basis, recovery.rooms) == (N4, "killed", before)
@@ -224,8 +224,8 @@ def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -
     assert recovery.worst_us == 1_960 * MS
     assert recovery.times[0] == 1_110 * MS
     assert set(recovery.nodes) <= {"n1", "n2", "n3", "n5"}
-    assert view.rooms.held[N4] == 0
-    assert view.rooms.odd == {}
+    assert view.rooms.instance_counts[N4] == 0
+    assert view.rooms.irregular == {}
 
 
 def test_recovery_of_two_hundred_rooms_is_one_event() -> None:
@@ -238,8 +238,8 @@ def test_recovery_of_two_hundred_rooms_is_one_event() -> None:
 
 def test_room_stays_on_a_dead_node_until_it_serves_elsewhere() -> None:
     gone = view_at(KILLED + 900 * MS, fallen)
-    assert gone.rooms.held[N4] > 0
-    assert view_at(EMPTYING, fallen).rooms.held[N4] < gone.rooms.held[N4]
+    assert gone.rooms.instance_counts[N4] > 0
+    assert view_at(EMPTYING, fallen).rooms.instance_counts[N4] < gone.rooms.instance_counts[N4]
 
 
 def test_rooms_restarted_on_a_returning_node_count_as_recovered() -> None:
@@ -264,9 +264,9 @@ def test_recovery_of_a_partitioned_node_ends_after_the_heal() -> None:
 
 def test_each_room_runs_once_after_a_heal_and_both_outcomes_are_logged() -> None:
     split, healed = view_at(TWINS, twins), view_at(HEALED, twins)
-    double = [r for r in split.rooms.by_name.values() if len(r.places) > 1]
+    double = [r for r in split.rooms.by_name.values() if len(r.instances) > 1]
     assert len(double) >= 4
-    assert all(len(r.places) == 1 for r in healed.rooms.by_name.values())
+    assert all(len(r.instances) == 1 for r in healed.rooms.by_name.values())
     assert {"won", "lost"} <= {kind for _, kind in healed.rooms.bursts}
 
 
@@ -275,10 +275,10 @@ def test_snapshot_lists_all_rooms_of_its_node() -> None:
     teller.snapshot_with_rooms(N1, KILLED)
     before = fold(ClusterView(), [f for f in teller.sorted() if f.at < KILLED])
     told_late = fold(ClusterView(), [f for f in teller.sorted() if f.at >= KILLED])
-    mine = sorted(r.name for r in before.rooms.by_name.values() if r.places[0].node == N1)
+    mine = sorted(r.name for r in before.rooms.by_name.values() if r.instances[0].node == N1)
     assert sorted(told_late.rooms.by_name) == mine
-    assert fold(before, [f for f in teller.sorted() if f.at >= KILLED]).rooms.held == (
-        before.rooms.held
+    assert fold(before, [f for f in teller.sorted() if f.at >= KILLED]).rooms.instance_counts == (
+        before.rooms.instance_counts
     )
 
 
@@ -305,7 +305,7 @@ def test_repeated_crashes_and_their_escalation_are_one_event_each() -> None:
     assert crashes.count == 4
     assert lines.count(burst_phrase(crashes).text) == 1
     assert (N1, "escalated") in view.rooms.bursts
-    (failed,) = view.rooms.odd
+    (failed,) = view.rooms.irregular
     assert where(view, failed) == {N1: "failed"}
 
 
@@ -329,8 +329,8 @@ def test_rooms_tolerate_reordering_between_nodes(tell: Tell, seed: int, jitter_m
     facts = [f for f in tell() if f.at <= HEALED]
     mixed = shuffled(facts, Random(seed), jitter_ms * 1_000)
     view, other = fold(ClusterView(), facts), fold(ClusterView(), mixed)
-    assert {r.name: {p.node for p in r.places} for r in other.rooms.by_name.values()} == {
-        r.name: {p.node for p in r.places} for r in view.rooms.by_name.values()
+    assert {r.name: {p.node for p in r.instances} for r in other.rooms.by_name.values()} == {
+        r.name: {p.node for p in r.instances} for r in view.rooms.by_name.values()
     }
     assert sorted((r.node, r.rooms) for r in other.rooms.recoveries) == sorted(
         (r.node, r.rooms) for r in view.rooms.recoveries
@@ -379,7 +379,7 @@ def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(400):  # The events are too far apart to share a log line.
         teller.crash("room-3", START + (10 + 4 * number) * SECOND)
     view = fold(ClusterView(), teller.sorted())
-    assert len(view.rooms.flights) == FLIGHTS_MAX
+    assert len(view.rooms.latest_moves) == FLIGHTS_MAX
     assert len(view.rooms.by_name["room-3"].trail) == TRAIL_MAX
     assert len(view.events) == EVENTS_MAX
     assert len(view.rooms.bursts) <= 24

@@ -98,7 +98,7 @@ def test_first_poll_includes_engine_specific_metrics() -> None:
 
 def test_reported_metric_is_not_listed_as_missing() -> None:
     first = scene_of(1).view
-    told = replace(TELLING, tells=("keys", "ring", "messages"))
+    told = replace(TELLING, metrics=("keys", "ring", "messages"))
     nodes = {name: replace(each, telling=told) for name, each in first.nodes.items()}
     view = replace(first, nodes=nodes)
     assert reports(view, "keys")
@@ -199,7 +199,7 @@ def test_long_names_are_not_truncated_in_last_heard_times() -> None:
         )
         for name in names
     }
-    heard = replace(TELLING, engine="Redis", tells=("heard", "keys", "operations", "ring"))
+    heard = replace(TELLING, engine="Redis", metrics=("heard", "keys", "operations", "ring"))
     teller, view = PollDiffer(1), ClusterView()
     for at in (START, START + 1_000_000):
         view = fold(view, teller.diff(Poll(at, 100_000, rows, {}, heard)))
@@ -211,7 +211,7 @@ def test_long_names_are_not_truncated_in_last_heard_times() -> None:
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_unresponsive_node_does_not_show_zero_keys(size: tuple[int, int]) -> None:
-    keyed = replace(TELLING, engine="Redis", tells=("keys", "operations"))
+    keyed = replace(TELLING, engine="Redis", metrics=("keys", "operations"))
     rows = {
         n: replace(row(n, MemberState.DEAD), keys=7, extras=(("master of", "5,461 slots"),))
         for n in NAMES

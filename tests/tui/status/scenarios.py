@@ -296,8 +296,8 @@ def _hints_for_a_full_disk() -> Moment:
 def room_crashed(ago_us: int) -> ClusterView:
     """Return the view at `CALM` in which one room has had no process for this long."""
     view = rooms_story.view_at(CALM, rooms_story.fallen)
-    room = next(each for each in view.rooms.by_name.values() if each.places[0].node == N1)
-    crash = RoomExited(room.name, room.places[0].token, "crashed", "")
+    room = next(each for each in view.rooms.by_name.values() if each.instances[0].node == N1)
+    crash = RoomExited(room.name, room.instances[0].token, "crashed", "")
     return fold(view, [Fact(N1, view.nodes[N1].epoch, 99_999, CALM - ago_us, 0, crash)])
 
 

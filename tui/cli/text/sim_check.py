@@ -62,7 +62,7 @@ def trace_lines(result: Result) -> list[str]:
 
 
 def _fact_line(fact: Fact) -> str:
-    event = None if KINDS[type(fact.payload)].gathered else describe_fact(fact)
+    event = None if KINDS[type(fact.payload)].shares_line else describe_fact(fact)
     return f"  {(fact.at - START) / SECOND:9.3f}  {fact.node:4} {event.text}" if event else ""
 
 

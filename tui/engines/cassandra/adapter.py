@@ -52,7 +52,7 @@ RECOVERY_NOTES: Final = (
 
 class CassandraAdapter(PollingAdapter[NodeReport]):
     info = EngineInfo(
-        "Cassandra", 0, ("uptime",), suspects=False, mends=RECOVERY_NOTES, hint_unit="hint files",
+        "Cassandra", 0, ("uptime",), suspects=False, recovery_notes=RECOVERY_NOTES, hint_unit="hint files",
         hint_delay_us=HINT_DELAY_US,
         traits=SystemTraits(
             fixed_owners=True, complete_findings=True, checks_quorum=True,

@@ -35,16 +35,16 @@ _ARROWS: Final = (
 """The ASCII names of the arrow keys. ">" would be mistaken for the key of that name."""
 
 
-def plainly(cap: str, scene: Scene) -> str:
+def spell_keys(key_label: str, scene: Scene) -> str:
     """Return the names of keyboard keys, using only characters from the current glyph set."""
-    return _spell(cap, scene.glyphs)
+    return _spell(key_label, scene.glyphs)
 
 
-def _spell(cap: str, glyphs: GlyphSet) -> str:
+def _spell(key_label: str, glyphs: GlyphSet) -> str:
     if glyphs == "ascii":
         for arrow, name in _ARROWS:
-            cap = cap.replace(arrow, name)
-    return cap
+            key_label = key_label.replace(arrow, name)
+    return key_label
 
 
 def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
@@ -64,12 +64,12 @@ def _parts(actions: Sequence[FooterAction], width: int, glyphs: GlyphSet) -> lis
     return parts
 
 
-def _caps(cap: str, actions: tuple[Action, ...]) -> list[FooterPart]:
+def _caps(key_label: str, actions: tuple[Action, ...]) -> list[FooterPart]:
     """Split a label that lists several keyboard keys into one clickable part per key."""
     if len(actions) == 1:
-        return [(cap, "accent", actions[0])]
-    separator = " " if " " in cap else ""
-    keys = cap.split(" ") if separator else list(cap)
+        return [(key_label, "accent", actions[0])]
+    separator = " " if " " in key_label else ""
+    keys = key_label.split(" ") if separator else list(key_label)
     return [
         (f"{separator if index else ''}{key}", "accent", action)
         for index, (key, action) in enumerate(zip(keys, actions, strict=False))

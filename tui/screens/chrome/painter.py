@@ -17,7 +17,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import fit
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.chrome.footer import FooterPart, footer, paint_footer, plainly
+from tui.screens.chrome.footer import FooterPart, footer, paint_footer
 from tui.screens.chrome.indicator import indicator, paint_indicator
 from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
 from tui.screens.chrome.prompt import paint_input, paint_typing
@@ -41,7 +41,7 @@ from tui.view.format import StatusLine
 
 __all__ = [
     "FOOT", "LAST_US", "SPAN_MIN", "TOP", "FooterPart", "body", "fit", "footer", "mark_weight",
-    "paint_chrome", "paint_last_minutes", "paint_time_line", "paint_typing", "plainly",
+    "paint_chrome", "paint_last_minutes", "paint_time_line", "paint_typing",
 ]  # fmt: skip
 
 TOP: Final = HEADER_ROWS
@@ -62,17 +62,17 @@ def paint_chrome(
     scene: Scene,
     screen: ScreenName,
     detail: str = "",
-    said: StatusLine | None = None,
-    aside: str = "",
+    status_line: StatusLine | None = None,
+    extra_detail: str = "",
 ) -> None:
     """Draw the tabs, the status line, the timeline and the footer around a screen.
 
-    `said` replaces the cluster's health summary in the status line. `detail` or `aside` is appended
+    `status_line` replaces the cluster's health summary in the status line. `detail` or `extra_detail` is appended
     if there is room.
     """
     paint_tab_row(frame, scene, screen)
     if frame.height > 1:
-        paint_verdict(frame, scene, screen, said, detail or aside)
+        paint_verdict(frame, scene, screen, status_line, detail or extra_detail)
     paint_last_rows(frame, scene, screen)
 
 

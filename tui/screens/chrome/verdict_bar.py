@@ -22,7 +22,7 @@ _WORD_MIN_WIDTH: Final = 60
 _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
 
 
-def _look(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
+def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
     """Return how the status bar shows a cluster state such as HEALTHY. The result is a symbol, the
     colour role of the badge and the colour role of the bar.
     """
@@ -43,7 +43,7 @@ def paint_state(frame: Frame, scene: Scene, state: ClusterState) -> tuple[int, s
     """Draw the status bar and the badge with the cluster state. Return the column at which the
     message starts, and the bar's colour role.
     """
-    symbol, role, bar = _look(state, SETS[scene.glyphs])
+    symbol, role, bar = _state_style(state, SETS[scene.glyphs])
     frame.text(0, ROW, " " * frame.width, bg=bar)
     label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
     return paint_chip(frame, 0, ROW, label, role) + 1, bar

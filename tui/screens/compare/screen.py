@@ -87,7 +87,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         if not has_sidebar and body.height >= 25:
             body, measures = body.split_bottom(len(HEAD) + 2)
             _paint_measures(frame, scene, measures)
-        _paint_architectures(frame, scene, body, invite=True)
+        _paint_architectures(frame, scene, body, show_hint=True)
         return frame
     row_height = 1 if body.height < 26 else 2 if body.height < 42 else 3
     if row_height == 2 and body.height >= 27 and _verdict_rows(comparison, body.width) > 2:
@@ -99,24 +99,30 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def picture(found: Comparison, scene: Scene, width: int) -> Frame:
+def picture(comparison: Comparison, scene: Scene, width: int) -> Frame:
     """Draw a comparison of architectures for export to a file. The frame is tall enough to show all
     of the text.
     """
-    state = CompareState(chosen=found.schedule, found={found.schedule: found})
+    state = CompareState(chosen=comparison.schedule, found={comparison.schedule: comparison})
     scene = replace(scene, compare=state, exported=True)
-    about = wrap(found.about, width - 4)
-    mark_rows = len(_mark_rows(scene, found, width - 4))
-    row_height = _verdict_rows(found, width)
-    heights = len(about) + 2, 4 + mark_rows + 2 * len(found.rows), 3 + row_height * len(found.rows)
+    about = wrap(comparison.about, width - 4)
+    mark_rows = len(_mark_rows(scene, comparison, width - 4))
+    row_height = _verdict_rows(comparison, width)
+    heights = (
+        len(about) + 2,
+        4 + mark_rows + 2 * len(comparison.rows),
+        3 + row_height * len(comparison.rows),
+    )
     frame = Frame(width, sum(heights))
     header, rest = Box(0, 0, width, frame.height).split_top(heights[0])
-    inner = paint_panel(frame, header, found.schedule, status=_origin(found))
+    inner = paint_panel(frame, header, comparison.schedule, status=_origin(comparison))
     for y, line in enumerate(about, inner.y):
         frame.text(inner.x, y, line)
     strips, results = rest.split_top(heights[1])
-    _paint_availability(frame, scene, strips, found, tuple(r.architecture for r in found.rows))
-    _paint_results(frame, scene, results, found, row_height)
+    _paint_availability(
+        frame, scene, strips, comparison, tuple(r.architecture for r in comparison.rows)
+    )
+    _paint_results(frame, scene, results, comparison, row_height)
     return frame
 
 
@@ -178,7 +184,7 @@ def _definition(term: str, scene: Scene, width: int, rows: int) -> list[str]:
     entries = [word.explanation for word in explained_words(term, "compare")]
     lines = wrap("".join(meaning(entry, scene) for entry in entries), max(1, width))
     if len(lines) > rows:
-        return wrap(entries[0].means, max(2, width), max_lines=max(1, rows), placeholder="…")
+        return wrap(entries[0].definition, max(2, width), max_lines=max(1, rows), placeholder="…")
     return lines
 
 
@@ -192,10 +198,10 @@ def _paint_measures(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text(inner.x + 13, y + row, line, "muted")
 
 
-def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, invite: bool = False) -> None:
-    """Describe each architecture. `invite` adds a line that says how to start the comparison."""
+def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, show_hint: bool = False) -> None:
+    """Describe each architecture. `show_hint` adds a line that says how to start the comparison."""
     inner = paint_panel(frame, box, "Architectures")
-    if invite:
+    if show_hint:
         line, inner = inner.split_top(2 if inner.height >= 2 * _COUNT + 2 else 1)
         _paint_invitation(frame, scene, line)
     step = max(1, inner.height // _COUNT)
@@ -288,9 +294,9 @@ def _paint_availability(
         frame.runs(inner.x, row, caption)
 
 
-def _mark_shape(scene: Scene, *, harm: bool) -> tuple[str, str]:
+def _mark_shape(scene: Scene, *, is_failure: bool) -> tuple[str, str]:
     down, up = "v^" if scene.glyphs == "ascii" else "▼▲"
-    return (down, "bad") if harm else (up, "good")
+    return (down, "bad") if is_failure else (up, "good")
 
 
 def _paint_marks(
@@ -299,7 +305,7 @@ def _paint_marks(
     starts = [axis.x + axis.column(mark.at_us) for mark in comparison.marks]
     ends = [*starts, axis.x + axis.width + 1][1:]
     for mark, x, end in zip(comparison.marks, starts, ends, strict=True):
-        frame.text(x, y, *_mark_shape(scene, harm=mark.harm), bold=True)
+        frame.text(x, y, *_mark_shape(scene, is_failure=mark.harm), bold=True)
         if labelled:
             frame.text(x + 2, y, first_fitting((mark.text,), end - x - 3), "muted")
 
@@ -317,7 +323,7 @@ def _mark_rows(scene: Scene, comparison: Comparison, width: int) -> list[StyledT
             used = -3
         else:
             rows[-1].append(("   ", ""))
-        rows[-1] += [_mark_shape(scene, harm=mark.harm), (text, "")]
+        rows[-1] += [_mark_shape(scene, is_failure=mark.harm), (text, "")]
         used += 4 + len(text)
     return rows
 

@@ -97,7 +97,7 @@ def _paint_reports(frame: Frame, scene: Scene, box: Box) -> None:
         status_role="warn" if missed else "muted",
         legend=[[(note, "notice")] for note in notes if note],
     )
-    rows = [EventRow((line,), (line_sentence(line, own=is_own(scene)),)) for line in shown]
+    rows = [EventRow((line,), (line_sentence(line, by_user=is_own(scene)),)) for line in shown]
     incident = recent_incident(scene)
     origin = incident.began if incident is not None and box.width >= 100 else 0
     paint_rows(frame, scene, inner, rows, origin=origin, precise=box.width >= 70)

@@ -121,4 +121,4 @@ def current_value(word: str, scene: Scene) -> str:
     entry = next((each for each in general.ENTRIES if word in each.words), None)
     if entry is None or (entry.figure is not None and not reports(scene.view, entry.figure)):
         return ""
-    return entry.today(scene)
+    return entry.current_values(scene)

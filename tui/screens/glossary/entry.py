@@ -27,37 +27,41 @@ class Explanation(Struct, frozen=True):
     words: tuple[str, ...]
     """The labels as screens write them. The longest match wins. A label with leading spaces matches only at
     the start of a text, because it means something else within a sentence."""
-    means: str
-    today: Words = _nothing
+    definition: str
+    current_values: Words = _nothing
     """Returns the sentence with the current values."""
     screens: tuple[ScreenName, ...] = ()
     """The screens on which the entry applies. Empty for all."""
-    foreign: str = ""
-    """The meaning in an external system, whose name replaces {}. Empty if `means` applies."""
-    led: str = ""
-    """The meaning where partitions have masters, as in Redis. Empty if `foreign` applies."""
+    external_definition: str = ""
+    """The meaning in an external system, whose name replaces {}. Empty if `definition` applies."""
+    master_definition: str = ""
+    """The meaning where partitions have masters, as in Redis. Empty if `external_definition` applies."""
     figure: ReportedFigure | None = None
     """The figure that the entry describes. If the cluster doesn't report it, the explanation says so."""
     more: str = ""
-    """A sentence that follows `means`, and that a small panel omits."""
+    """A sentence that follows `definition`, and that a small panel omits."""
 
 
-def explain(found: Explanation, scene: Scene) -> str:
+def explain(entry: Explanation, scene: Scene) -> str:
     """Return the meaning of an entry, followed by a line with its current values."""
-    if found.figure is not None and (missing := unavailable_reason(scene.view, found.figure)):
+    if entry.figure is not None and (missing := unavailable_reason(scene.view, entry.figure)):
         return missing
-    return "\n".join(part for part in (meaning(found, scene), found.today(scene)) if part)
+    return "\n".join(part for part in (meaning(entry, scene), entry.current_values(scene)) if part)
 
 
-def meaning(found: Explanation, scene: Scene) -> str:
+def meaning(entry: Explanation, scene: Scene) -> str:
     """Return the definition of a glossary entry. The wording depends on the kind of cluster that is
     being shown.
     """
-    engine, usual = engine_info(scene.view), f"{found.means} {found.more}".rstrip()
+    engine, usual = engine_info(scene.view), f"{entry.definition} {entry.more}".rstrip()
     if engine is None:
         return usual
     ring = common_ring(scene.view.nodes, scene.now)
-    said = found.led if ring is not None and ring.led and found.led else found.foreign
+    said = (
+        entry.master_definition
+        if ring is not None and ring.led and entry.master_definition
+        else entry.external_definition
+    )
     return (said or usual).replace("{}", engine.engine)
 
 

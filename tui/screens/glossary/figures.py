@@ -43,7 +43,7 @@ def in_state(*words: StateName) -> Words:
 
     def said(scene: Scene) -> str:
         states = node_states(scene.view, scene.now)
-        found = {name: state.said for name, state in states.items() if state.word in words}
+        found = {name: state.label for name, state in states.items() if state.word in words}
         if not found:
             return f"No node is {words[0]} now."
         if len(found) > MOST:
@@ -55,8 +55,8 @@ def in_state(*words: StateName) -> Words:
 
 def alive_now(scene: Scene) -> str:
     states = node_states(scene.view, scene.now)
-    well = sum(state.well for state in states.values())
-    others = [f"{name} is {state.said}" for name, state in states.items() if not state.well]
+    well = sum(state.healthy for state in states.values())
+    others = [f"{name} is {state.label}" for name, state in states.items() if not state.healthy]
     if not others:
         return f"All {well} nodes are alive now."
     return f"Now {well} of {len(states)} are alive; {abbreviated(others)}."
@@ -137,14 +137,14 @@ def last_heard_now(scene: Scene) -> str:
 
 
 def agreement_now(scene: Scene) -> str:
-    judged = agreement(scene.view, scene.now)
-    if judged.parted:
-        return f"The cluster is split: {' | '.join(listed(list(s), 4) for s in judged.parted)}."
-    if len(judged.observers) < 2:
+    membership = agreement(scene.view, scene.now)
+    if membership.network_groups:
+        return f"The cluster is split: {' | '.join(listed(list(s), 4) for s in membership.network_groups)}."
+    if len(membership.observers) < 2:
         return ""
-    if judged.all:
-        return f"Now all {len(judged.observers)} views are the same."
-    return f"Now {judged.agreeing} of {len(judged.observers)} views are the same."
+    if membership.all:
+        return f"Now all {len(membership.observers)} views are the same."
+    return f"Now {membership.agreeing} of {len(membership.observers)} views are the same."
 
 
 def incarnations_now(scene: Scene) -> str:
@@ -164,7 +164,7 @@ def masters_now(scene: Scene) -> str:
     return f"Now {joined(found)} {verb}." if found else "No node is master now."
 
 
-def _latest(value: Callable[[Sample], int], what: str) -> Words:
+def _latest(value: Callable[[Sample], int], metric: str) -> Words:
     """Return a function that describes the highest recent value of a metric and names the node that
     reported the value.
     """
@@ -180,7 +180,7 @@ def _latest(value: Callable[[Sample], int], what: str) -> Words:
         if not any(found.values()):
             return ""
         worst = max(found, key=lambda name: found[name])
-        return f"{what} {latency(found[worst])}, at {worst}."
+        return f"{metric} {latency(found[worst])}, at {worst}."
 
     return said
 

@@ -13,7 +13,7 @@ _OVERVIEW: Final[tuple[ScreenName, ...]] = ("home",)
 ENTRIES: Final = (
     E(("Membership",),
       "The nodes of the cluster and their states. Every node probes the other nodes, and no node is in charge.",
-      alive_now, foreign="The nodes of the {} cluster, and the state that each reports for the other members."),
+      alive_now, external_definition="The nodes of the {} cluster, and the state that each reports for the other members."),
     E(("as seen by each node", "seen alive by", "seen by"),
       "Each narrow column shows how one node sees the row's node. A dash means that the observer isn't reporting.",
       agreement_now, screens=_OVERVIEW),

@@ -141,30 +141,40 @@ def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: 
 # --- the replicas ---------------------------------------------------------------------------------
 
 
-def _paint_replicas(frame: Frame, scene: Scene, area: Box, seen: Inspection) -> Box:
+def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspection) -> Box:
     """Paint the Replicas panel at the top of the area, and return the rest of the area."""
     ring = common_ring(scene.view.nodes, scene.now)
-    location = locate_key(scene.view, ring, seen.key) if ring is not None and seen.key else None
+    location = (
+        locate_key(scene.view, ring, inspection.key)
+        if ring is not None and inspection.key
+        else None
+    )
     owners = location.replicas if location is not None else ()
     unreported = unavailable_reason(scene.view, "copies")
-    summary = StatusLine(unreported, "muted") if unreported else replica_summary(seen, owners)
+    summary = StatusLine(unreported, "muted") if unreported else replica_summary(inspection, owners)
     notes = [(line, summary.tone) for line in wrap(summary.text, max(10, area.width - 4))[:3]]
-    if (room := room_of(seen.key.encode())) is not None:
+    if (room := room_of(inspection.key.encode())) is not None:
         notes.append((f"This key is the record of room {room}.", "muted"))
-    copies = {copy.node: copy for copy in seen.copies}
-    holders = [copy.node for copy in seen.copies if copy.held is not None and copy.held.siblings]
+    copies = {copy.node: copy for copy in inspection.copies}
+    holders = [
+        copy.node for copy in inspection.copies if copy.held is not None and copy.held.siblings
+    ]
     nodes = list(dict.fromkeys((*owners, *holders)))
     gap = 1 if area.height >= 26 else 0
     table_rows = gap + 1 + len(nodes) if nodes else 0
     box, rest = area.split_top(len(notes) + table_rows + 2)
-    title = f"Replicas of {shorten(seen.key, max(8, area.width - 36))}" if seen.key else "Replicas"
+    title = (
+        f"Replicas of {shorten(inspection.key, max(8, area.width - 36))}"
+        if inspection.key
+        else "Replicas"
+    )
     inner = paint_panel(frame, box, title, status=_location_labels(location))
     for row, (text, role) in enumerate(notes):
         _line(frame, inner, row, text, role)
     _, table = inner.split_top(len(notes) + gap)
     if nodes:
         rows = [(copies.get(name, KeyCopy(name, 0)), name in owners) for name in nodes]
-        _paint_table(frame, scene, table, seen, rows)
+        _paint_table(frame, scene, table, inspection, rows)
     return rest
 
 
@@ -178,7 +188,7 @@ def _location_labels(location: Location | None) -> tuple[str, ...]:
 
 
 def _paint_table(
-    frame: Frame, scene: Scene, box: Box, seen: Inspection, rows: list[tuple[KeyCopy, bool]]
+    frame: Frame, scene: Scene, box: Box, inspection: Inspection, rows: list[tuple[KeyCopy, bool]]
 ) -> None:
     """Draw a table of each node's copy of a key. Each item of `rows` contains a node's response and
     whether that node is a replica of the key.
@@ -187,7 +197,7 @@ def _paint_table(
     version_x, vector_x = role_x + 10, role_x + 22
     value_x = vector_x + (26 if box.width >= 100 else 16)
     headings = [(2, "node"), (role_x, "role")]
-    if seen.copies:
+    if inspection.copies:
         headings += [(version_x, "version"), (vector_x, "version vector"), (value_x, "value")]
     for column, heading in headings:
         _line(frame, box, 0, heading, "muted", column)
@@ -202,9 +212,9 @@ def _paint_table(
         frame.hit(box.x, box.y + row, min(role_x, box.width), 1, copy.node)
         role = ("replica", "") if is_replica else ("fallback", "warn")
         _line(frame, box, row, *role, role_x)
-        if not seen.copies:
+        if not inspection.copies:
             continue
-        _line(frame, box, row, *_VERSIONS[relation(copy, seen.copies)], version_x)
+        _line(frame, box, row, *_VERSIONS[relation(copy, inspection.copies)], version_x)
         if copy.held is None:
             _line(frame, box, row, copy.trouble or "not queried yet", "faint", vector_x)
             continue
@@ -232,13 +242,17 @@ def _paint_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Box:
     return rest
 
 
-def _paint_history(frame: Frame, scene: Scene, box: Box, seen: Inspection) -> None:
+def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection) -> None:
     if box.height < 3 or engine_info(scene.view) is not None:
         return
-    events = history(seen.copies, scene.view.trace, seen.key, scene.now) if seen.key else []
+    events = (
+        history(inspection.copies, scene.view.trace, inspection.key, scene.now)
+        if inspection.key
+        else []
+    )
     hidden = max(0, len(events) - (box.height - 2))
     notes = [f"{counted(hidden, 'earlier event')} not shown"] if hidden else []
-    if older := count_replaced_values(seen.copies):
+    if older := count_replaced_values(inspection.copies):
         notes.append(f"{counted(older, 'older value')} replaced")
     inner = paint_panel(
         frame,

@@ -25,8 +25,10 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw how far each node's membership view lags behind. The lag is the time for which the node
     has missed a change that another node already knows.
     """
-    judged, history = agreement(scene.view, scene.now), scene.view.history
-    inner = paint_panel(frame, box, "View lag", subtitle="within each side" * bool(judged.parted))
+    membership, history = agreement(scene.view, scene.now), scene.view.history
+    inner = paint_panel(
+        frame, box, "View lag", subtitle="within each side" * bool(membership.network_groups)
+    )
     if inner.height < 2 or inner.width < 50:
         return
     labels = node_labels(scene, 8)
@@ -43,15 +45,17 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
     frame.text(chart_x, inner.y, first_fitting(heading, columns), "muted")
     names = list(scene.view.nodes)
     if len(names) >= inner.height:
-        names.sort(key=lambda name: name in judged.observers and not judged.stale_since(name))
+        names.sort(
+            key=lambda name: name in membership.observers and not membership.stale_since(name)
+        )
     shown = visible_names(names, scene.selected, inner.height - 1)
     for y, name in enumerate(shown, inner.y + 1):
         node = scene.view.nodes[name]
         frame.text(
             inner.x, y, labels[name], "selection" if name == scene.selected else "title", bold=True
         )
-        if name in judged.observers:
-            since = judged.stale_since(name)
+        if name in membership.observers:
+            since = membership.stale_since(name)
             frame.right(
                 lag_right,
                 y,
@@ -82,7 +86,7 @@ def _paint_missed_changes(
         (s.at, float(s.behind[node.name])) for s in scene.view.history if node.name in s.behind
     ]
     gap = longest_gap([node], max(1, slots.span_us // slots.number))
-    series = fill_gaps(bucketed(points, scene.now, slots.span_us, slots.number, worst=True), gap)
+    series = fill_gaps(bucketed(points, scene.now, slots.span_us, slots.number, use_max=True), gap)
     series = stretched(series, box.width)
     curve = spark(series, max([2.0, *filter(None, series)]), scene.glyphs)
     paint_spark(frame, (box.x, box.y), curve, "band", scene.glyphs)

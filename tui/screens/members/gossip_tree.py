@@ -43,7 +43,7 @@ _ORIGINS: Final = {
 }
 
 
-class News(Struct, frozen=True):
+class MembershipChange(Struct, frozen=True):
     """A membership change, and the nodes that know it."""
 
     subject: NodeId
@@ -63,38 +63,38 @@ class _Branch(NamedTuple):
     """The lines of the tree in front of the name."""
 
 
-_NEWS: Final = Memo[News | None](8)
+_NEWS: Final = Memo[MembershipChange | None](8)
 
 
-def latest_news(scene: Scene) -> News | None:
+def latest_change(scene: Scene) -> MembershipChange | None:
     """Return the most recent membership change. Changes about a node with an ongoing incident take
     priority.
 
     An isolated node suspects all other nodes, so its view is ignored. In a network split, a change
     can spread only within the side where it started.
     """
-    judged = agreement(scene.view, scene.now)
+    membership = agreement(scene.view, scene.now)
 
-    def choose() -> News | None:
+    def choose() -> MembershipChange | None:
         failed = {incident.subject for incident in scene.view.incidents if not incident.ended}
-        ignored = suspected_by_majority(judged.subjects, judged.observers)
-        changes = [_news_about(scene, judged, name, ignored) for name in judged.subjects]
+        ignored = suspected_by_majority(membership.subjects, membership.observers)
+        changes = [_change_of(scene, membership, name, ignored) for name in membership.subjects]
         return max(
             filter(None, changes),
             key=lambda n: (n.subject in failed, n.first.since, n.subject == scene.selected),
             default=None,
         )
 
-    return _NEWS.get(judged, scene.selected, choose)
+    return _NEWS.get(membership, scene.selected, choose)
 
 
-def _news_about(
-    scene: Scene, judged: Agreement, name: NodeId, ignored: frozenset[NodeId]
-) -> News | None:
-    subject, nodes = judged.subjects[name], scene.view.nodes
+def _change_of(
+    scene: Scene, membership: Agreement, name: NodeId, ignored: frozenset[NodeId]
+) -> MembershipChange | None:
+    subject, nodes = membership.subjects[name], scene.view.nodes
     holders = [
         (observer, belief)
-        for observer in judged.observers
+        for observer in membership.observers
         if (belief := nodes[observer].beliefs.get(name)) is not None
         and observer not in subject.late
         and observer not in ignored
@@ -109,7 +109,9 @@ def _news_about(
         or len(holders) + len(unaware) < 2
     ):
         return None
-    return News(name, dict(sorted(holders, key=lambda item: (item[1].since, item[0]))), unaware)
+    return MembershipChange(
+        name, dict(sorted(holders, key=lambda item: (item[1].since, item[0]))), unaware
+    )
 
 
 def measured_time(scene: Scene, us: int) -> str:
@@ -130,7 +132,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
 
     `with_forecast` adds the predicted spread time to the bottom border.
     """
-    news, gossips = latest_news(scene), has_suspect_state(scene.view)
+    news, gossips = latest_change(scene), has_suspect_state(scene.view)
     title = "Gossip tree" if gossips else "Detection order"
     if news is None:
         event = "spread between nodes" if gossips else "been detected by several nodes"
@@ -140,7 +142,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
     _, role = state_glyph(SETS[scene.glyphs], news.first.state)
     label = node_labels(scene, 12)[news.subject]
     status = [belief_text(NodeId(name), news.first.state) for name in (news.subject, label)]
-    if role == "dead" and news.subject in agreement(scene.view, scene.now).apart:
+    if role == "dead" and news.subject in agreement(scene.view, scene.now).isolated:
         status = [f"{name} marked dead" for name in (news.subject, label)]  # It is still running.
     inner = paint_panel(
         frame,
@@ -182,31 +184,35 @@ def _paint_wrapped(frame: Frame, box: Box, text: str, *, at_bottom: bool = False
             frame.text(box.x, y, line, "faint")
 
 
-def _tree_legend(scene: Scene, news: News, *, with_forecast: bool) -> list[StyledText]:
-    count = len(news.holders)
-    took = measured_time(scene, max(b.since for b in news.holders.values()) - news.first.since)
-    reached = f"{count} of {count + len(news.unaware)}" if news.unaware else f"{count} in {took}"
+def _tree_legend(
+    scene: Scene, change: MembershipChange, *, with_forecast: bool
+) -> list[StyledText]:
+    count = len(change.holders)
+    took = measured_time(scene, max(b.since for b in change.holders.values()) - change.first.since)
+    reached = (
+        f"{count} of {count + len(change.unaware)}" if change.unaware else f"{count} in {took}"
+    )
     entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
     if with_forecast and (comparison := spread_comparison(scene)) is not None:
         entries.append([("predicted ", "muted"), (latency(comparison.spread.all_us), "")])
     return entries
 
 
-def _branches(news: News) -> list[_Branch]:
+def _branches(change: MembershipChange) -> list[_Branch]:
     """Return the nodes in tree order, each under the node from which it received the change."""
     children: dict[NodeId, list[NodeId]] = {}
     roots: list[NodeId] = []
     seen: set[NodeId] = set()
-    for name, belief in news.holders.items():
-        teller = news.holders.get(belief.teller)
+    for name, belief in change.holders.items():
+        teller = change.holders.get(belief.learned_from)
         # With equal times, two nodes can name each other, and the first one becomes the root.
         if (
             teller is not None
-            and belief.teller != name
+            and belief.learned_from != name
             and teller.since <= belief.since
-            and (belief.teller in seen or teller.teller != name)
+            and (belief.learned_from in seen or teller.learned_from != name)
         ):
-            children.setdefault(belief.teller, []).append(name)
+            children.setdefault(belief.learned_from, []).append(name)
         else:
             roots.append(name)
         seen.add(name)
@@ -214,7 +220,7 @@ def _branches(news: News) -> list[_Branch]:
     pending = [(root, "", "") for root in reversed(roots)]
     while pending:
         name, prefix, indent = pending.pop()
-        branches.append(_Branch(name, news.holders[name], prefix))
+        branches.append(_Branch(name, change.holders[name], prefix))
         for index, child in enumerate(reversed(children.get(name, []))):
             fork, below = (" ├▶", " │ ") if index else (" └▶", "   ")
             pending.append((child, indent + fork, indent + below))
@@ -247,7 +253,7 @@ def _paint_branch(
 
 def _source(branch: _Branch) -> tuple[str, ...]:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
-    via, teller = branch.belief.via, branch.belief.teller
+    via, teller = branch.belief.via, branch.belief.learned_from
     if teller in ("", branch.name):
         if via == "timer" and branch.belief.state is MemberState.REMOVED:
             return "removal timer expired", "timer"
@@ -283,7 +289,7 @@ def spread_comparison(scene: Scene) -> SpreadComparison | None:
 
     Return None if there is no change or the nodes' configuration profile is unknown.
     """
-    news, config = latest_news(scene), profile_of(scene)
+    news, config = latest_change(scene), profile_of(scene)
     if news is None or config is None:
         return None
     start = news.first.since

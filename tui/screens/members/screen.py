@@ -12,7 +12,7 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.members.disagreements import paint_disagreements_panel, paint_lag_panel
 from tui.screens.members.gossip_tree import (
     SPREAD_HEIGHT,
-    latest_news,
+    latest_change,
     paint_gossip_tree_panel,
     paint_spread_panel,
     spread_comparison,
@@ -60,7 +60,7 @@ def _paint_polled(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the tab for an external system. The order in which the nodes detected a change gets a
     panel only if there was a change.
     """
-    nodes, news = len(scene.view.nodes), latest_news(scene)
+    nodes, news = len(scene.view.nodes), latest_change(scene)
     rows = max(_HISTORY_HEIGHT_MIN, min(nodes + 3, box.height // 3))
     rows = rows if box.height - rows >= nodes + FIXED_ROWS else 0
     left_width = box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25)

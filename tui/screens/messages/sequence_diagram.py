@@ -91,7 +91,7 @@ def _lane(scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[No
     if name in diagram.senders or name not in scene.view.nodes:
         return Lane(name, "up", side=side)
     state = node_state(scene.view, name, scene.now)
-    if state.well:
+    if state.healthy:
         return Lane(name, "up", side=side)
     down = state.word in ("dead", "removed", "gone", "left")
     return Lane(name, "down" if down else "doubtful", state.glyph(scene.glyphs), side)
@@ -139,7 +139,7 @@ def paint_diagram(
         row, line = diagram.rows[index], y + height - 1
         dimmed = style.played is not None and index >= style.played
         if row.is_arrow and row.source != row.target:
-            _paint_arrow(frame, area, row, columns, line, above=height > 1, dimmed=dimmed, ascii=style.ascii)  # fmt: skip
+            _paint_arrow(frame, area, row, columns, line, label_above=height > 1, dimmed=dimmed, ascii=style.ascii)  # fmt: skip
         else:
             _paint_decision(frame, area, row, columns[row.source], line, dimmed=dimmed)
         if style.detailed:
@@ -246,7 +246,7 @@ def _paint_arrow(
     columns: dict[NodeId, int],
     y: int,
     *,
-    above: bool,
+    label_above: bool,
     dimmed: bool,
     ascii: bool,  # noqa: A002
 ) -> None:
@@ -261,7 +261,7 @@ def _paint_arrow(
     head_role = "bad" if row.lost and not dimmed else role
     frame.text(end - 1 if rightwards else end + 1, y, head, head_role, bold=row.lost)
     text_role, bold = "faint" if dimmed else role, row.shape == "request" and not dimmed
-    if above:
+    if label_above:
         room = area.right - start - 2 if rightwards else start - area.x - 1
         label = first_fitting(row.labels, min(room, max(length, 2 * LANE_GAP_MAX // 3) + 8))
         x = start + 1 if rightwards else start - len(label) - 2

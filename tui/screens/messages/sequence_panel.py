@@ -73,14 +73,16 @@ def _render(
     story: Story,
     diagram: SequenceDiagram,
     lanes: tuple[Lane, ...],
-    played: int,
-    idle: int,
+    rows_played: int,
+    idle_count: int,
     box: Box,
 ) -> Frame:
     panel = Frame(box.width, box.height)
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
     subtitle, status = _headings(scene, story, box.width)
-    legend = [[(f"{counted(idle, 'other node')} took no part", "muted")]] if idle else []
+    legend = (
+        [[(f"{counted(idle_count, 'other node')} took no part", "muted")]] if idle_count else []
+    )
     if missing := unavailable_reason(scene.view, "messages"):
         legend = [[(missing, "muted")]]
     content = paint_panel(
@@ -97,7 +99,9 @@ def _render(
         spare = content.height - 2 > len(diagram.rows)
         content, _ = content.split_bottom(2 if spare else 1)
     essential = max((i for i, row in enumerate(diagram.rows) if row.role != "muted"), default=0)
-    style = DiagramStyle(min(played - 1, essential), played=played, ascii=scene.glyphs == "ascii")
+    style = DiagramStyle(
+        min(rows_played - 1, essential), played=rows_played, ascii=scene.glyphs == "ascii"
+    )
     paint_diagram(panel, content, diagram, lanes, style)
     return panel
 

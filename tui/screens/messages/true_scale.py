@@ -89,14 +89,14 @@ def moment(step: StoryStep) -> int:
 
 
 def lay_out_story(
-    scene: Scene, story: Story, place: tuple[int, int], size: tuple[int, int]
+    scene: Scene, story: Story, origin: tuple[int, int], size: tuple[int, int]
 ) -> StoryLayout:
-    """Lay out the node lanes and the time axis of a trace. `place` is (x, y) and `size` is (width,
+    """Lay out the node lanes and the time axis of a trace. `origin` is (x, y) and `size` is (width,
     height), in cells.
     """
     if scene.look.turned:
-        return _lay_out_rotated(scene, story, place, size)
-    (x, y), (width, height) = place, size
+        return _lay_out_rotated(scene, story, origin, size)
+    (x, y), (width, height) = origin, size
     rows = max(1, height - 1)
     participants = _participants(scene, story)
     drawn = _busiest(story, participants, max(1, (rows + 1) // 2))
@@ -107,19 +107,19 @@ def lay_out_story(
     steps = story.steps[first:after]
     times = [moment(step) for step in steps]
     axis = cut_time_axis(times, x + 8, end, 12 if wide else 8, 14 if wide else 9)
-    lanes = {name: y + 1 + place * gap for place, name in enumerate(drawn)}
+    lanes = {name: y + 1 + origin * gap for origin, name in enumerate(drawn)}
     folded = tuple(name for name in participants if name not in lanes)
     ends = min(lanes.values()), max(lanes.values())
     return StoryLayout(axis, lanes, folded, steps, (first, after), *ends)
 
 
 def _lay_out_rotated(
-    scene: Scene, story: Story, place: tuple[int, int], size: tuple[int, int]
+    scene: Scene, story: Story, origin: tuple[int, int], size: tuple[int, int]
 ) -> StoryLayout:
     """Lay out the trace diagram with time running downward. If not all rows fit, the rows around
     the selected step are shown.
     """
-    (x, y), (width, height) = place, size
+    (x, y), (width, height) = origin, size
     rows = max(1, height - 1)
     participants = _participants(scene, story)
     room = max(1, width - TIMES - 2)
@@ -131,7 +131,7 @@ def _lay_out_rotated(
     times = _picture_moments(story, first, after)
     item = max(1, min(3, (rows - 1) // max(1, len(times) - 1)))
     axis = StepAxis(times, y + 1, item)
-    lanes = {name: x + TIMES + place * gap for place, name in enumerate(drawn)}
+    lanes = {name: x + TIMES + origin * gap for origin, name in enumerate(drawn)}
     folded = tuple(name for name in participants if name not in lanes)
     return StoryLayout(
         axis, lanes, folded, story.steps[first:after], (first, after), y + 1, axis.last
@@ -147,14 +147,14 @@ def _participants(scene: Scene, story: Story) -> list[NodeId]:
     return participants + [name for name in story.lanes if name not in participants]
 
 
-def _busiest(story: Story, names: list[NodeId], most: int) -> list[NodeId]:
-    """Return the `most` nodes with the most steps, in the order of `names`."""
-    if len(names) <= most:
+def _busiest(story: Story, names: list[NodeId], limit: int) -> list[NodeId]:
+    """Return the `limit` nodes with the most steps, in the order of `names`."""
+    if len(names) <= limit:
         return names
     steps = dict.fromkeys(names, 0)
     for step in story.steps:
         steps[step.fact.node] += 1
-    ranked = sorted(names, key=lambda name: (name != story.about, -steps[name]))[:most]
+    ranked = sorted(names, key=lambda name: (name != story.about, -steps[name]))[:limit]
     return [name for name in names if name in ranked]
 
 
@@ -168,7 +168,7 @@ def paint_lanes(
     frame: Frame,
     scene: Scene,
     story: Story,
-    picture: StoryLayout,
+    layout: StoryLayout,
     gossip: list[SideMessage],
 ) -> None:
     """Draw the diagram of a trace, with one line per node and the messages between the nodes. Steps
@@ -176,16 +176,16 @@ def paint_lanes(
     """
     chosen = scene.look.step
     highlighted = story.path(chosen) if chosen is not None and story.step(chosen) else None
-    for name in picture.rows:
+    for name in layout.rows:
         spoke = any(step.fact.node == name for step in story.steps)
-        _lane(frame, scene, picture, name, spoke=spoke)
-    crosses = _slopes(frame, scene, story, picture, highlighted, gossip)
-    if isinstance(picture.axis, CutTimeAxis):
-        _cut_marks(frame, scene, picture, picture.axis)
-        _times(frame, picture, picture.axis)
+        _lane(frame, scene, layout, name, took_part=spoke)
+    crosses = _slopes(frame, scene, story, layout, highlighted, gossip)
+    if isinstance(layout.axis, CutTimeAxis):
+        _cut_marks(frame, scene, layout, layout.axis)
+        _times(frame, layout, layout.axis)
     else:
-        _moments(frame, picture.axis)
-    _marks(frame, scene, story, picture, highlighted)
+        _moments(frame, layout.axis)
+    _marks(frame, scene, story, layout, highlighted)
     for x, y, role in crosses:
         frame.text(x, y, SETS[scene.glyphs].no, role, bold=True)
 
@@ -197,11 +197,11 @@ def _moments(frame: Frame, axis: StepAxis) -> None:
         frame.right(TIMES - 2, axis.column(at), text, "muted")
 
 
-def _times(frame: Frame, picture: StoryLayout, axis: CutTimeAxis) -> None:
+def _times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> None:
     """Label each segment of the time axis with its start time, and each omitted idle period with
     its duration.
     """
-    y = min(picture.rows.values()) - 1
+    y = min(layout.rows.values()) - 1
     free = 0
     for place, piece in enumerate(axis.pieces):
         text = "0" if not place else f"+{latency(piece.since - axis.began)}"
@@ -223,45 +223,47 @@ def _name_role(scene: Scene, name: NodeId) -> str:
     return "selection" if name == scene.selected else "title"
 
 
-def _lane(frame: Frame, scene: Scene, picture: StoryLayout, name: NodeId, *, spoke: bool) -> None:
+def _lane(
+    frame: Frame, scene: Scene, layout: StoryLayout, name: NodeId, *, took_part: bool
+) -> None:
     """Draw the line that represents one node in the trace diagram. A node that took part in the
     trace is drawn as running, even if it failed later.
     """
-    known = name in scene.view.nodes and not spoke
+    known = name in scene.view.nodes and not took_part
     state = node_state(scene.view, name, scene.now) if known else None
     glyphs = SETS[scene.glyphs]
     away = state is not None and state.word in ("dead", "removed", "gone", "left")
-    if picture.turned:
-        x = picture.rows[name]
-        end = frame.text(x, picture.top - 1, fit(name, LANE_LEAST - 4), _name_role(scene, name),
+    if layout.turned:
+        x = layout.rows[name]
+        end = frame.text(x, layout.top - 1, fit(name, LANE_LEAST - 4), _name_role(scene, name),
                          bold=True)  # fmt: skip
-        if state is not None and not state.well:
-            frame.text(end + 1, picture.top - 1, state.glyph(scene.glyphs), state.role, bold=True)
+        if state is not None and not state.healthy:
+            frame.text(end + 1, layout.top - 1, state.glyph(scene.glyphs), state.role, bold=True)
         mark = "|" if scene.glyphs == "ascii" else "┆" if away else "│"
-        for y in range(picture.top, picture.bottom + 1):
+        for y in range(layout.top, layout.bottom + 1):
             frame.text(x, y, mark, "rule")
-        frame.hit(x, picture.top - 1, LANE_LEAST - 2, 1, name)
+        frame.hit(x, layout.top - 1, LANE_LEAST - 2, 1, name)
         return
-    y = picture.rows[name]
+    y = layout.rows[name]
     frame.text(1, y, fit(name, 4), _name_role(scene, name), bold=True)
-    if state is not None and not state.well:
+    if state is not None and not state.healthy:
         frame.text(6, y, state.glyph(scene.glyphs), state.role, bold=True)
     line = f"{glyphs.cut} " if away else glyphs.line
-    left = picture.axis.column(picture.axis.began) - 1
+    left = layout.axis.column(layout.axis.began) - 1
     width = frame.width - 1 - left
     frame.text(left, y, (line * width)[: max(0, width)], "rule")
     frame.hit(0, y, 7, 1, name)
 
 
-def _cut_marks(frame: Frame, scene: Scene, picture: StoryLayout, axis: CutTimeAxis) -> None:
+def _cut_marks(frame: Frame, scene: Scene, layout: StoryLayout, axis: CutTimeAxis) -> None:
     """Draw a dotted line across the lanes wherever an idle period is omitted from the time axis."""
     mark = "┆" if scene.glyphs != "ascii" else ":"
-    top, bottom = picture.top, picture.bottom
+    top, bottom = layout.top, layout.bottom
     for cut in axis.cuts:
         for y in range(top - 1, bottom + 1):
             if y >= top or frame.chars[y][cut.left] == " ":
                 frame.text(cut.left, y, mark, "faint")
-        for y in picture.rows.values():
+        for y in layout.rows.values():
             frame.text(cut.left + 1, y, " " * (cut.right - cut.left - 1))
 
 
@@ -283,18 +285,18 @@ def _slopes(
     frame: Frame,
     scene: Scene,
     story: Story,
-    picture: StoryLayout,
+    layout: StoryLayout,
     highlighted: frozenset[FactId] | None,
     gossip: list[SideMessage],
 ) -> Crosses:
     """Draw the messages, and return the positions of the crosses for lost messages."""
-    dots = DotRaster(frame.width, picture.bottom - picture.top + 1)
+    dots = DotRaster(frame.width, layout.bottom - layout.top + 1)
     crosses: Crosses = []
-    median_length = _median_slope(story, picture)
+    median_length = _median_slope(story, layout)
     for item in gossip:
         slope = MessageSlope(item.sent.node, item.to, moment_of(item.sent),
                   None if item.received is None else moment_of(item.received), item.lost)  # fmt: skip
-        crosses += _slope(dots, picture, slope, median_length, ("faint", "faint", 0, 2.0))
+        crosses += _slope(dots, layout, slope, median_length, ("faint", "faint", 0, 2.0))
     for arrow in story.arrows:
         sent, arrival = story.step(arrow.sent), story.step(arrow.received)
         if sent is None:
@@ -305,10 +307,10 @@ def _slopes(
         role = "bad" if arrow.lost else FAMILY_ROLES[family_of(arrow.kind)]
         rank = (3 if is_highlighted else 1) + (1 if arrow.lost else 0)
         pen = (role if is_highlighted else "rule", "bad" if is_highlighted else "faint", rank, 1.0)
-        crosses += _slope(dots, picture, slope, median_length, pen)
+        crosses += _slope(dots, layout, slope, median_length, pen)
     for slope in (*untraced(story), *copy_slopes(story)):
-        crosses += _slope(dots, picture, slope, median_length, ("muted", "faint", 0, 3.0))
-    dots.onto(frame, 0, picture.top, scene.glyphs)
+        crosses += _slope(dots, layout, slope, median_length, ("muted", "faint", 0, 3.0))
+    dots.onto(frame, 0, layout.top, scene.glyphs)
     return [cross for cross in crosses if 0 <= cross[0] < frame.width]
 
 
@@ -345,58 +347,58 @@ def copy_slopes(story: Story) -> list[MessageSlope]:
     ]
 
 
-def drawable(picture: StoryLayout, message: SideMessage) -> bool:
+def drawable(layout: StoryLayout, message: SideMessage) -> bool:
     """Return whether a background message, such as gossip, can be drawn in the trace diagram. Both
     of its nodes must be shown, and the time axis must cover its times.
     """
     ends = [message.sent] if message.received is None else [message.sent, message.received]
-    lanes = message.sent.node in picture.rows and message.to in picture.rows
-    return lanes and all(picture.axis.covers(moment_of(end)) for end in ends)
+    lanes = message.sent.node in layout.rows and message.to in layout.rows
+    return lanes and all(layout.axis.covers(moment_of(end)) for end in ends)
 
 
 def _slope(
     dots: DotRaster,
-    picture: StoryLayout,
+    layout: StoryLayout,
     slope: MessageSlope,
     median_length: int,
-    pen: tuple[str, str, int, float],
+    style: tuple[str, str, int, float],
 ) -> Crosses:
-    """Draw one message. `pen` contains the line's colour role, the colour role of the cross for a
+    """Draw one message. `style` contains the line's colour role, the colour role of the cross for a
     lost message, the drawing priority and the dot spacing.
     """
-    if slope.source not in picture.rows or slope.to not in picture.rows:
+    if slope.source not in layout.rows or slope.to not in layout.rows:
         return []
-    role, crossed, rank, every = pen
-    span = _within(picture, slope)
+    role, crossed, rank, every = style
+    span = _within(layout, slope)
     if span is None:
         return []
-    here, there = picture.rows[slope.source], picture.rows[slope.to]
-    along0 = picture.axis.column(slope.sent)
+    here, there = layout.rows[slope.source], layout.rows[slope.to]
+    along0 = layout.axis.column(slope.sent)
     along1 = (
-        along0 + median_length if slope.received is None else picture.axis.column(slope.received)
+        along0 + median_length if slope.received is None else layout.axis.column(slope.received)
     )
-    if picture.turned:
-        along1 = min(along1, picture.bottom)
+    if layout.turned:
+        along1 = min(along1, layout.bottom)
     ends = (along0, here), (along1, there)
     if slope.received is not None and span != (0.0, 1.0):
         ends = tuple((along, here + (there - here) * part)
                      for along, part in zip((along0, along1), span, strict=True))  # fmt: skip
-    start, end = (_dot(picture, *item) for item in ends)
+    start, end = (_cell_centre(layout, *item) for item in ends)
     if slope.received is None:
-        start, end = start, _part(start, end, turned=picture.turned)
+        start, end = start, _lost_message_end(start, end, rotated=layout.turned)
         every = max(3.0, every)
     dots.line(start, end, ink_index(Ink(role)), rank=rank, spacing=every)
     if not slope.lost:
         return []
-    x, y = int(end[0]) // DOTS_X, int(end[1]) // DOTS_Y + picture.top
+    x, y = int(end[0]) // DOTS_X, int(end[1]) // DOTS_Y + layout.top
     return [(min(x, dots.width - 2), y, crossed)]
 
 
-def _within(picture: StoryLayout, slope: MessageSlope) -> tuple[float, float] | None:
+def _within(layout: StoryLayout, slope: MessageSlope) -> tuple[float, float] | None:
     """Return the visible part of a message's path as fractions from 0 to 1, or None if none is
     visible.
     """
-    since, until = moment(picture.steps[0]), moment(picture.steps[-1])
+    since, until = moment(layout.steps[0]), moment(layout.steps[-1])
     received = slope.sent if slope.received is None else slope.received
     if max(slope.sent, received) < since or min(slope.sent, received) > until:
         return None
@@ -406,13 +408,13 @@ def _within(picture: StoryLayout, slope: MessageSlope) -> tuple[float, float] | 
     return max(0.0, (since - slope.sent) / took), min(1.0, (until - slope.sent) / took)
 
 
-def _dot(picture: StoryLayout, along: float, across: float) -> tuple[float, float]:
+def _cell_centre(layout: StoryLayout, along: float, across: float) -> tuple[float, float]:
     """Return the centre of a cell, in dots."""
-    x, y = (across, along) if picture.turned else (along, across)
-    return x * DOTS_X + 1.0, (y - picture.top) * DOTS_Y + 1.5
+    x, y = (across, along) if layout.turned else (along, across)
+    return x * DOTS_X + 1.0, (y - layout.top) * DOTS_Y + 1.5
 
 
-def _median_slope(story: Story, picture: StoryLayout) -> int:
+def _median_slope(story: Story, layout: StoryLayout) -> int:
     """Return the median length of the message lines in a trace. Lost messages are drawn with this
     length.
     """
@@ -420,21 +422,21 @@ def _median_slope(story: Story, picture: StoryLayout) -> int:
     for arrow in story.arrows:
         sent, arrival = story.step(arrow.sent), story.step(arrow.received)
         if sent is not None and arrival is not None:
-            span = picture.axis.column(moment(arrival)) - picture.axis.column(moment(sent))
+            span = layout.axis.column(moment(arrival)) - layout.axis.column(moment(sent))
             lengths.append(span)
     lengths.sort()
-    least, most = (1, 3) if picture.turned else (3, 24)
+    least, most = (1, 3) if layout.turned else (3, 24)
     return max(least, min(most, lengths[len(lengths) // 2])) if lengths else most // 2
 
 
-def _part(
-    start: tuple[float, float], end: tuple[float, float], *, turned: bool
+def _lost_message_end(
+    start: tuple[float, float], end: tuple[float, float], *, rotated: bool
 ) -> tuple[float, float]:
     """Return the point at which the line of a lost message ends. The line stops just short of the
     receiving node.
     """
     (x0, y0), (x1, y1) = start, end
-    short = 2 * DOTS_X / max(1.0, abs(x1 - x0)) if turned else DOTS_Y / max(1.0, abs(y1 - y0))
+    short = 2 * DOTS_X / max(1.0, abs(x1 - x0)) if rotated else DOTS_Y / max(1.0, abs(y1 - y0))
     far = max(0.5, 1.0 - short)
     return x0 + (x1 - x0) * far, y0 + (y1 - y0) * far
 
@@ -472,7 +474,7 @@ def _marks(
     frame: Frame,
     scene: Scene,
     story: Story,
-    picture: StoryLayout,
+    layout: StoryLayout,
     highlighted: frozenset[FactId] | None,
 ) -> None:
     """Draw a symbol for each step, with a label where one fits. If steps share a cell, only the
@@ -480,10 +482,10 @@ def _marks(
     """
     chosen = scene.look.step
     cells: dict[tuple[int, int], list[StoryStep]] = {}
-    for step in picture.steps:
-        across = picture.rows.get(step.fact.node)
+    for step in layout.steps:
+        across = layout.rows.get(step.fact.node)
         if across is not None:
-            x, y = picture.cell(picture.axis.column(moment(step)), across)
+            x, y = layout.cell(layout.axis.column(moment(step)), across)
             cells.setdefault((y, x), []).append(step)
     for (y, x), steps in cells.items():
         best = max(steps, key=lambda step: mark_of(scene, step)[2])
@@ -493,27 +495,27 @@ def _marks(
         frame.text(x, y, glyph, "selection" if here else role if bright else "faint",
                    bg="selected.bg" if here else "", bold=bright)  # fmt: skip
     for (y, x), steps in sorted(cells.items()):
-        end = min([*_lane_edges(picture, x), *(other for row, other in cells if row == y and other > x),
+        end = min([*_lane_edges(layout, x), *(other for row, other in cells if row == y and other > x),
                    frame.width - 1])  # fmt: skip
         ranked = sorted(steps, key=lambda step: -mark_of(scene, step)[2])
         labelled = next((step.fact for step in ranked if step_label(step.fact)), None)
         bright = highlighted is None or any(step.id in highlighted for step in steps)
-        if labelled is not None and (label := _fitting(labelled, story.about, end - x - 3)):
+        if labelled is not None and (label := _fitting_label(labelled, story.about, end - x - 3)):
             frame.text(x + 1, y, f" {label} ", "" if bright else "faint")
 
 
-def _fitting(fact: Fact, about: NodeId, room: int) -> str:
+def _fitting_label(fact: Fact, subject: NodeId, room: int) -> str:
     """Return the longest form of a step's label that fits in `room` columns."""
     full_label = step_label(fact)
     kind = fact.payload.kind if isinstance(fact.payload, MessageReceived) else ""
-    for label in (full_label, step_label(fact, about), _SHORTER.get(kind, full_label)):
+    for label in (full_label, step_label(fact, subject), _SHORTER.get(kind, full_label)):
         if len(label) <= room:
             return label
     return fit(full_label, room) if room >= WORD_LEAST else ""
 
 
-def _lane_edges(picture: StoryLayout, x: int) -> list[int]:
+def _lane_edges(layout: StoryLayout, x: int) -> list[int]:
     """Return the columns to the right of `x` that a label must not cover."""
-    if isinstance(picture.axis, CutTimeAxis):
-        return [cut.left for cut in picture.axis.cuts if cut.left > x]
-    return [column for column in picture.rows.values() if column > x]
+    if isinstance(layout.axis, CutTimeAxis):
+        return [cut.left for cut in layout.axis.cuts if cut.left > x]
+    return [column for column in layout.rows.values() if column > x]

@@ -59,7 +59,7 @@ class _Window(NamedTuple):
         )
 
 
-def _window(scene: Scene, columns: int, place: int) -> _Window:
+def _window(scene: Scene, columns: int, plot_index: int) -> _Window:
     view = scene.view
     samples = [node.samples for node in view.nodes.values() if node.samples]
     first = min((each[0].at for each in samples), default=view.history[0].at if view.history else 0)
@@ -67,7 +67,7 @@ def _window(scene: Scene, columns: int, place: int) -> _Window:
     interval_us = min((each[-1].interval_us for each in samples), default=0)
     reports = SPAN_US // interval_us if interval_us else _SLOTS_MAX
     slots = max(2, min(max(columns, early), reports, _SLOTS_MAX))
-    end = metrics.axis_end(scene.now, slots, place)
+    end = metrics.axis_end(scene.now, slots, plot_index)
     since_first = -((first - end) // (SPAN_US // slots))
     return _Window(slots, max(2, min(slots, since_first)), end)
 
@@ -93,7 +93,7 @@ def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Windo
     unreported = any(each.puts and not each.put_times for each in rates)
     return PlotPane(
         title=title,
-        said="",
+        subtitle="",
         brief=_summary(lines),
         shortest=_summary(lines[:1]),
         lines=lines,
@@ -106,13 +106,13 @@ def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Windo
     )
 
 
-def _latency(scene: Scene, columns: int, place: int) -> PlotPane:
-    window = _window(scene, columns, place)
-    writes = metrics.latencies(scene.view, scene.now, window.slots, "put", place)
-    reads = metrics.latencies(scene.view, scene.now, window.slots, "get", place)[:1]
+def _latency(scene: Scene, columns: int, plot_index: int) -> PlotPane:
+    window = _window(scene, columns, plot_index)
+    writes = metrics.latencies(scene.view, scene.now, window.slots, "put", plot_index)
+    reads = metrics.latencies(scene.view, scene.now, window.slots, "get", plot_index)[:1]
     curves = [*writes, *(Curve("reads", curve.values, "owner2") for curve in reads)]
     return replace(
-        _latency_chart(scene, "Latency", curves, window), said="writes, and p99 of reads"
+        _latency_chart(scene, "Latency", curves, window), subtitle="writes, and p99 of reads"
     )
 
 
@@ -141,7 +141,7 @@ def _linear_chart(
     lines = window.lines(curves, label)
     return PlotPane(
         title=title,
-        said=subtitle,
+        subtitle=subtitle,
         brief=_summary(lines),
         shortest=_summary(lines[:1]),
         lines=lines,
@@ -153,9 +153,9 @@ def _linear_chart(
     )
 
 
-def _throughput(scene: Scene, columns: int, place: int) -> PlotPane:
-    view, window = scene.view, _window(scene, columns, place)
-    curves = metrics.throughput(view, scene.now, window.slots, place)
+def _throughput(scene: Scene, columns: int, plot_index: int) -> PlotPane:
+    view, window = scene.view, _window(scene, columns, plot_index)
+    curves = metrics.throughput(view, scene.now, window.slots, plot_index)
     source = "at the clients" if view.load is not None else "at the nodes"
     chart = _linear_chart("Throughput", f"requests/s {source}", curves, short_number, window)
     failed = chart.lines[-1].figure if chart.lines else ""
@@ -166,9 +166,9 @@ def _throughput(scene: Scene, columns: int, place: int) -> PlotPane:
     )
 
 
-def _traffic(scene: Scene, columns: int, place: int) -> PlotPane:
-    view, window = scene.view, _window(scene, columns, place)
-    curves = metrics.traffic(view, scene.now, window.slots, place)
+def _traffic(scene: Scene, columns: int, plot_index: int) -> PlotPane:
+    view, window = scene.view, _window(scene, columns, plot_index)
+    curves = metrics.traffic(view, scene.now, window.slots, plot_index)
     unit = metrics.traffic_unit(view)
     label = size if unit == "bytes" else short_number
     total = f"{label(sum(curve.latest or 0.0 for curve in curves))}/s" if curves else ""
@@ -193,7 +193,7 @@ def _convergence(scene: Scene, columns: int, _place: int) -> PlotPane:
     unnamed = [replace(change, text="") for change in changes]
     return PlotPane(
         title="Convergence",
-        said="time per membership change",
+        subtitle="time per membership change",
         brief=metrics.changes_text(changes),
         shortest=metrics.changes_text(unnamed),
         minimal=metrics.changes_text(unnamed, median=False),
@@ -218,9 +218,9 @@ CHARTS: Final[dict[PlotName, Callable[[Scene, int, int], PlotPane]]] = {
 """The selectable charts. Each function takes the scene, a width in columns and a grid position."""
 
 
-def secondary_charts(scene: Scene, columns: int, place: int = 0) -> Iterator[PlotPane]:
+def secondary_charts(scene: Scene, columns: int, plot_index: int = 0) -> Iterator[PlotPane]:
     """Yield a chart for each other metric that the source reports."""
-    view, window = scene.view, _window(scene, columns, place)
+    view, window = scene.view, _window(scene, columns, plot_index)
 
     def microseconds(us: float) -> str:
         return latency(round(us))
@@ -232,7 +232,7 @@ def secondary_charts(scene: Scene, columns: int, place: int = 0) -> Iterator[Plo
         ("Event loop lag", "slowest node", metrics.LAG, microseconds),
         ("Hints", "waiting for handoff", metrics.HINTS, "{:,.0f}".format),
     ):
-        if curves := metrics.gauge_curves(view, scene.now, window.slots, gauge, place):
+        if curves := metrics.gauge_curves(view, scene.now, window.slots, gauge, plot_index):
             yield _linear_chart(title, subtitle, curves, label, window)
-    if curves := metrics.node_counts(view, scene.now, window.slots, place):
+    if curves := metrics.node_counts(view, scene.now, window.slots, plot_index):
         yield _linear_chart("Nodes", "", curves, "{:,g}".format, window)

@@ -218,7 +218,7 @@ class PlotLine(Struct, frozen=True):
 
 class PlotPane(Struct, frozen=True):
     title: str
-    said: str
+    subtitle: str
     """The subtitle."""
     brief: str
     """The current values, for the panel's status and the list of metrics."""
@@ -260,7 +260,7 @@ def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
         frame,
         box,
         pane.title,
-        subtitle=pane.said,
+        subtitle=pane.subtitle,
         status=(pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest),
         legend=[[(pane.note, "muted")]] if pane.note else (),
     )
@@ -290,11 +290,11 @@ def drawn(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveText, ...]:
 
 
 def _paint_axes(
-    frame: Frame, scene: Scene, pane: PlotPane, place: tuple[int, int], size: tuple[int, int]
+    frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], size: tuple[int, int]
 ) -> None:
     """Draw the axes, their ticks and the timeline marks."""
     glyphs = SETS[scene.glyphs]
-    (x, y), (across, rows) = place, size
+    (x, y), (across, rows) = origin, size
     for row in range(rows):
         frame.text(x - 1, y + row, glyphs.upright, "border")
     taken: set[int] = set()
@@ -315,12 +315,12 @@ def _paint_axes(
 
 
 def _paint_marks(
-    frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], place: tuple[int, int], rows: int
+    frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], origin: tuple[int, int], rows: int
 ) -> None:
     """Draw the event markers for one column of a chart. The last event gets a symbol on the time
     axis. The last fault or repair gets a vertical line.
     """
-    x, y = place
+    x, y = origin
     upright = [mark for mark in marks if mark.kind in ("fault", "heal")]
     if upright:
         role = "dead" if upright[-1].kind == "fault" else "good"
@@ -336,25 +336,27 @@ def _paint_marks(
     frame.text(x, y + rows, glyph, role, bold=True)
 
 
-def _times(frame: Frame, scene: Scene, pane: PlotPane, place: tuple[int, int], across: int) -> None:
-    x, y = place
+def _times(
+    frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], plot_width: int
+) -> None:
+    x, y = origin
     first = clock(scene, pane.end - pane.span_us, 0)
     last = clock(scene, min(pane.end, scene.now), 0)
     frame.text(x, y, first, "faint")
-    if across >= 2 * len(first) + 2:
-        frame.right(x + across, y, last, "faint")
+    if plot_width >= 2 * len(first) + 2:
+        frame.right(x + plot_width, y, last, "faint")
     middle = clock(scene, pane.end - pane.span_us // 2, 0)
-    if across >= 3 * len(first) + 6:
-        frame.text(x + across // 2 - len(middle) // 2, y, middle, "faint")
+    if plot_width >= 3 * len(first) + 6:
+        frame.text(x + plot_width // 2 - len(middle) // 2, y, middle, "faint")
 
 
 def _paint_end_labels(
-    frame: Frame, scene: Scene, pane: PlotPane, place: tuple[int, int], rows: int, right: int
+    frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], rows: int, right: int
 ) -> None:
     """Label the end of each curve with its name and last value, moving labels apart where they
     collide.
     """
-    x, y = place
+    x, y = origin
     wanted: list[tuple[int, int]] = []
     for number, line in enumerate(pane.lines):
         known = [value for value in line.values if value is not None]
@@ -370,12 +372,12 @@ def _paint_end_labels(
             frame.text(end + 1, y + row, line.figure, "")
 
 
-def _spread_rows(wanted: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:
+def _spread_rows(filter_text: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:
     """Assign distinct rows to labels from the top down, dropping those for which no row remains."""
     placed: list[tuple[int, int]] = []
     free = 0
-    for index, (row, number) in enumerate(wanted):
-        left = len(wanted) - index
+    for index, (row, number) in enumerate(filter_text):
+        left = len(filter_text) - index
         row = max(free, min(row, rows - left))
         if row >= rows:
             break

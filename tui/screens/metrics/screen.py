@@ -152,14 +152,14 @@ def _paint_name(frame: Frame, scene: Scene, x: int, y: int, title: str, *, selec
     return frame.text(x, y, title, "title", bold=True)
 
 
-def _paint_list(frame: Frame, scene: Scene, box: Box, across: int) -> None:
-    """Draw the list of metrics, one per row. `across` is the width of the large chart. The list
+def _paint_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
+    """Draw the list of metrics, one per row. `chart_width` is the width of the large chart. The list
     samples the metrics at that width so that its values match the chart.
     """
     inner = paint_panel(frame, box, "Metrics")
     spark_width = BRIEF if inner.width >= 70 else 0
     for y, name in enumerate(PLOTS, inner.y):
-        chart = CHARTS[name](scene, across, 0)
+        chart = CHARTS[name](scene, chart_width, 0)
         _paint_name(frame, scene, inner.x, y, chart.title, selected=name == _large_chart(scene))
         x = inner.x + 13
         if chart.has_values and spark_width:
@@ -170,7 +170,7 @@ def _paint_list(frame: Frame, scene: Scene, box: Box, across: int) -> None:
         frame.hit(box.x, y, box.width, 1, PLOT_TARGET_PREFIX + name)
 
 
-def _paint_sidebar(frame: Frame, scene: Scene, box: Box, across: int) -> None:
+def _paint_sidebar(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
     """Draw the selectable metrics, and below them as many other metrics as fit."""
     spare = (box.height - 4) // _SIDEBAR_ENTRY_ROWS - len(PLOTS)
     others = list(islice(secondary_charts(scene, box.width - 4), max(0, spare)))
@@ -179,7 +179,7 @@ def _paint_sidebar(frame: Frame, scene: Scene, box: Box, across: int) -> None:
     inner = paint_panel(frame, upper, "Metrics")
     for place, name in enumerate(PLOTS):
         entry = Box(inner.x, inner.y + place * step, inner.width, step)
-        chart = CHARTS[name](scene, across, 0 if scene.plot else place)
+        chart = CHARTS[name](scene, chart_width, 0 if scene.plot else place)
         _paint_entry(frame, scene, chart, entry, selected=name == scene.plot)
         frame.hit(*entry, PLOT_TARGET_PREFIX + name)
     if others:

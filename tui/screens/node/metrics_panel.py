@@ -88,7 +88,7 @@ def paint_metrics_panel(
     for index, metric in enumerate(metrics):
         chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
         series = node_series(
-            node, scene.now, slots.number, metric.value, slots.span_us, worst=metric.is_gauge
+            node, scene.now, slots.number, metric.value, slots.span_us, use_max=metric.is_gauge
         )
         role = "warn" if metric.figure == "hints" and any(series) else "band"
         _paint_chart(frame, scene, chart, stretched(series, columns), role)

@@ -165,7 +165,11 @@ def _flowed(fields: list[Field], width: int) -> list[list[Field]]:
 def _addresses(node: NodeView) -> list[Field]:
     if node.telling is None:
         return [
-            Field("HTTP address", node.window or "unknown", "accent" if node.window else "faint"),
+            Field(
+                "HTTP address",
+                node.window or "unknown",
+                "accent" if node.window else "faint",
+            ),
             Field("gossip address", node.gossip or "unknown", "" if node.gossip else "faint"),
         ]
     known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
@@ -201,7 +205,7 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     inner = paint_panel(frame, box, "Events", tab="events", subtitle="from or about this node")
     if inner.height < 1:
         return
-    rows = merge_lines(node_lines(scene, node.name), scene.view.nodes, own=is_own(scene))
+    rows = merge_lines(node_lines(scene, node.name), scene.view.nodes, by_user=is_own(scene))
     paint_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:
         frame.text(inner.x, inner.y, fit("No events yet.", inner.width), "faint")

@@ -51,7 +51,7 @@ def _paint_figures(frame: Frame, scene: Scene, box: Box) -> None:
     roles = ["" if is_live(node, scene.now) else "faint" for node in nodes]
     paint_table(frame, inner, [
         Column("node", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
-        Column("state", [(f"{states[n].glyph(scene.glyphs)} {states[n].said}", states[n].role) for n in names]),
+        Column("state", [(f"{states[n].glyph(scene.glyphs)} {states[n].label}", states[n].role) for n in names]),
         *(
             Column(label, [(row.get(label, ""), role) for row, role in zip(figures, roles, strict=True)])
             for label in dict.fromkeys(label for row in figures for label in row)

@@ -28,12 +28,14 @@ def paint_processes_screen(frame: Frame, scene: Scene, body: Box) -> None:
     _paint_list(frame, scene, table, listing)
 
 
-def _paint_counts(frame: Frame, scene: Scene, box: Box, listing: ProcessList) -> None:
+def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
     observed = scene.view.observed
     partial = observed.process_total > len(observed.processes)
     subtitle = f"of the {len(observed.processes):,} listed" if partial else ""
-    counts = Counter(process.node for process in listing.processes)
-    twice = Counter(p.node for p in listing.processes if (p.registry, p.name) in listing.duplicates)
+    counts = Counter(process.node for process in processes.processes)
+    twice = Counter(
+        p.node for p in processes.processes if (p.registry, p.name) in processes.duplicates
+    )
     everyone = sorted({*scene.view.nodes, *counts}, key=natural_order)
     rows = box.height - 3
     names = visible_names(everyone, scene.selected, rows + (len(everyone) > rows + 1))
@@ -44,20 +46,22 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, listing: ProcessList) ->
     labels = node_labels(tuple(everyone), inner.width // 2)
     x = paint_table(frame, inner, [
         Column("node", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
-        Column("processes", [(f"{counts[n]:,}", "bad" if n in listing.stale else "") for n in names], True),
+        Column("processes", [(f"{counts[n]:,}", "bad" if n in processes.stale else "") for n in names], True),
         Column("duplicates", [(f"{twice[n]:,}" if twice[n] else "", "bad") for n in names], True),
     ])  # fmt: skip
     for y, name in enumerate(names, start=inner.y + 1):
         cells = -(-max(0, inner.right - x) * counts[name] // max(1, *counts.values()))
-        frame.text(x, y, SETS[scene.glyphs].bar * cells, "bad" if name in listing.stale else "band")
+        frame.text(
+            x, y, SETS[scene.glyphs].bar * cells, "bad" if name in processes.stale else "band"
+        )
         frame.hit(inner.x, y, inner.width, 1, name)
 
 
-def _paint_list(frame: Frame, scene: Scene, box: Box, listing: ProcessList) -> None:
+def _paint_list(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
     glyphs, total = SETS[scene.glyphs], scene.view.observed.process_total
     matching = [
         process
-        for process in listing.processes
+        for process in processes.processes
         if scene.selected in (None, process.node)
         and matches_filter(scene.filter, f"{process.registry} {process.name} {process.node}")
     ]
@@ -65,12 +69,12 @@ def _paint_list(frame: Frame, scene: Scene, box: Box, listing: ProcessList) -> N
     frame.scroll_max = max(0, len(matching) - rows)
     start = min(scene.scroll, frame.scroll_max)
     shown = matching[start : start + rows]
-    notes = [hidden(len(matching), len(listing.processes))]
+    notes = [hidden(len(matching), len(processes.processes))]
     if frame.scroll_max:
         keys = ", PgUp PgDn scroll" if scene.takes_keys else ""
         notes.append(f"{start + 1:,}-{start + len(shown):,} of {len(matching):,}{keys}")
     legend: list[StyledText] = [[(note, "muted")] for note in notes if note]
-    twice = len(listing.duplicates)
+    twice = len(processes.duplicates)
     status = f"{glyphs.no} {counted(twice, 'duplicate name')}"
     inner = paint_panel(
         frame,
@@ -83,9 +87,9 @@ def _paint_list(frame: Frame, scene: Scene, box: Box, listing: ProcessList) -> N
     )
 
     def state(process: NamedProcess) -> Cell:
-        if process.node in listing.stale:
+        if process.node in processes.stale:
             return f"{glyphs.dead} node down", "bad"
-        if (process.registry, process.name) in listing.duplicates:
+        if (process.registry, process.name) in processes.duplicates:
             return f"{glyphs.no} duplicate", "bad"
         return f"{glyphs.alive} running", "muted"
 

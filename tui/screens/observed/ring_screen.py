@@ -140,7 +140,7 @@ def _state(scene: Scene, name: NodeId, ring: RingAvailability) -> Cell:
     if is_down and ring.side and state.word == "alive":
         return f"{SETS[scene.glyphs].suspect} unreachable", "warn"
     role = "bad" if is_down else "muted" if state.word == "alive" else "warn"
-    return f"{state.glyph(scene.glyphs)} {state.said}", role
+    return f"{state.glyph(scene.glyphs)} {state.label}", role
 
 
 def _view(scene: Scene, ring: ObservedRing, name: NodeId) -> Cell:

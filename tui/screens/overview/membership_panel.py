@@ -77,14 +77,16 @@ def _status(members: Members) -> tuple[tuple[str, ...], str]:
     glyphs = SETS[members.scene.glyphs]
     if is_uninspected(members.scene.view):
         return (NOT_INSPECTED,), "muted"
-    if len(members.judged.parted) > 1:
-        return (f"{glyphs.no} {len(members.judged.parted)} sides",), "bad"
+    if len(members.membership.network_groups) > 1:
+        return (f"{glyphs.no} {len(members.membership.network_groups)} sides",), "bad"
     states = [state for state in members.states.values() if state.word != "left"]
     alive = sum(state.word in _RUNNING for state in states)
-    roles = {state.role for state in states if not state.well}
+    roles = {state.role for state in states if not state.healthy}
     if not states or (roles and roles <= {"joining"}):
         mark, role = glyphs.joining, "muted"
-    elif not roles and any(members.judged.subjects[n].accusers for n in members.judged.apart):
+    elif not roles and any(
+        members.membership.subjects[n].accusers for n in members.membership.isolated
+    ):
         return (f"{glyphs.suspect} views differ",), "warn"
     elif not roles:
         mark, role = glyphs.yes, "good"
@@ -123,9 +125,9 @@ def _paint_name_and_state(frame: Frame, members: Members, name: NodeId, x: int, 
 def _agreement(members: Members, name: NodeId) -> str:
     """Return a text such as "3 of 4 agree" for a node that is suspect or dead."""
     state = members.states[name]
-    if state.word not in ("suspect", "dead", "removed") or members.judged.parted:
+    if state.word not in ("suspect", "dead", "removed") or members.membership.network_groups:
         return ""
-    return f"{state.said_by} of {state.observers} agree" if state.observers else ""
+    return f"{state.agreeing} of {state.observers} agree" if state.observers else ""
 
 
 def _note(members: Members, name: NodeId) -> tuple[str, str]:
@@ -176,7 +178,7 @@ def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
 def _paint_problems_and_grid(
     frame: Frame, members: Members, box: Box, names: Sequence[NodeId]
 ) -> None:
-    problems = [name for name in names if not members.states[name].well]
+    problems = [name for name in names if not members.states[name].healthy]
     problems.sort(key=lambda name: members.states[name].word == "left")
     listed = problems[: box.height // 2]
     for y, name in enumerate(listed, box.y):
@@ -186,7 +188,7 @@ def _paint_problems_and_grid(
             if detail and x + 2 + len(detail) <= box.right:
                 x = frame.text(x + 2, y, detail, "muted")
         paint_row_background(frame, members, name, Box(box.x - 1, y, box.width + 2, 1))
-    healthy = [name for name in names if members.states[name].well]
+    healthy = [name for name in names if members.states[name].healthy]
     _paint_grid(frame, members, box.split_top(len(listed))[1], problems[len(listed) :] + healthy)
 
 
@@ -194,7 +196,7 @@ def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -
     """Draw the nodes in a grid. If they don't all fit, the last row shows how many are omitted."""
     if not names or box.height < 1:
         return
-    longest_state = max(len(members.states[name].said) for name in names)
+    longest_state = max(len(members.states[name].label) for name in names)
     cell = members.name_width + longest_state + 5
     with_state = len(names) <= (box.width + 2) // cell * box.height
     cell = cell if with_state else members.name_width + 4
@@ -214,7 +216,7 @@ def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -
 
 
 def _paint_remainder(frame: Frame, members: Members, box: Box, names: set[NodeId]) -> None:
-    unwell = sum(not members.states[name].well for name in names)
+    unwell = sum(not members.states[name].healthy for name in names)
     count = f"{len(names):,} more nodes" if len(names) > 1 else "1 more node"
     detail = f"{unwell:,} not alive" if unwell else "all alive"
     text = first_fitting((f"{count}, {detail}", count), box.width)

@@ -156,7 +156,7 @@ def _one_master(scene: Scene) -> MeasuredClaim | None:
     """Report whether two nodes ever acted as master at the same time. Return None for architectures
     that don't elect a master.
     """
-    kind, reigns = architecture_of(scene.view), scene.view.court.reigns
+    kind, reigns = architecture_of(scene.view), scene.view.court.terms
     if kind not in ("failover", "majority") or not reigns:
         return None
     terms = counted(len({reign.term for reign in reigns}), "term")
@@ -187,28 +187,28 @@ def _agreement_claim(scene: Scene) -> MeasuredClaim | None:
     """Report whether the nodes agree on membership. A network split counts as disagreement even
     before the nodes have detected the split.
     """
-    judged = agreement(scene.view, scene.now)
-    live, text = len(judged.observers), "Nodes agree on membership"
+    membership = agreement(scene.view, scene.now)
+    live, text = len(membership.observers), "Nodes agree on membership"
     if live < 2:
         return None
-    if sides := judged.sides or judged.parted:
+    if sides := membership.sides or membership.network_groups:
         sizes = f": {' | '.join(str(len(side)) for side in sides)}" if len(sides) <= 4 else ""
         figure = f"split, {len(sides)} sides{sizes}"
         return MeasuredClaim("no", text, figure, figure)
-    agreeing = live if judged.all else min(judged.agreeing, live)
+    agreeing = live if membership.all else min(membership.agreeing, live)
     figure = f"{agreeing} of {live} views agree"
-    return MeasuredClaim("yes" if judged.all else "open", text, figure, figure)
+    return MeasuredClaim("yes" if membership.all else "open", text, figure, figure)
 
 
 def _quorum_claim(scene: Scene) -> MeasuredClaim | None:
-    judged = agreement(scene.view, scene.now)
-    counts = partitions_by_replica_count(scene.view.nodes, judged, scene.now)
+    membership = agreement(scene.view, scene.now)
+    counts = partitions_by_replica_count(scene.view.nodes, membership, scene.now)
     quorum = max((n.read_quorum for n in scene.view.nodes.values()), default=0)
     if not counts or not quorum or len(counts) <= quorum:
         return None
     total, safe = sum(counts), sum(counts[quorum:])
     figure = f"{safe} of {total} partitions"
-    text = f"Quorum of {quorum} {'on one side' if judged.parted else 'reachable'}"
+    text = f"Quorum of {quorum} {'on one side' if membership.network_groups else 'reachable'}"
     return MeasuredClaim("yes" if safe == total else "no", text, figure, f"quorum for {figure}")
 
 

@@ -24,13 +24,13 @@ from tui.scene import Scene
 from tui.screens.panels.followed import playing_rows, shown_arrows
 from tui.screens.panels.ring_state import (
     RingState,
+    fallback_nodes,
     has_masters,
     key_location,
-    master_word,
+    master_term,
     node_labels,
     ring_state,
     shorten,
-    stand_ins,
 )
 from tui.status.details.key_detail import key_in_facts
 from tui.status.state.agreement import is_live
@@ -191,7 +191,7 @@ def summarise(scene: Scene) -> ClusterSummary:
     if state.table is None or not state.has_ring:
         return _summarise_members(scene, state)
     ring = state.table
-    health = ring_health(scene.view, ring, state.judged)
+    health = ring_health(scene.view, ring, state.membership)
     choices = scene.selected, scene.colour, scene.glyphs
     return _SUMMARIES.of((ring, health), choices, lambda: _summarise_ring(scene, ring, health))
 
@@ -200,7 +200,7 @@ def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> Cluste
     owned = partitions_by_node(ring).get(scene.selected) if scene.selected else None
     shaped = not scene.colour or scene.glyphs == "ascii"
     arcs, lit = partition_arcs(health.partitions, owned, shaped)
-    entries = _health_entries(ring, health, shaped, lit=lit)
+    entries = _health_entries(ring, health, shaped, highlighted=lit)
     status, role = _ring_status(scene, ring, health)
     if lit and owned is not None and scene.selected is not None:
         name = shorten(scene.selected, 12)
@@ -208,7 +208,7 @@ def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> Cluste
             count = f"{len(owned)} of {ring.partitions}"
             share = share_of_keys(ring, len(owned)) if ring.slots else count
             status, role = [f"{name} holds {share}"], "title"
-        others = _arc(Health.FULL, False, shaped, calm=role == "title")
+        others = _arc(Health.FULL, False, shaped, muted=role == "title")
         rest = ring.partitions - len(owned)
         entries = (
             LegendEntry(Arc("selection"), len(owned), f"on {name}", f"have a replica on {name}"),
@@ -223,24 +223,24 @@ def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> Cluste
     return ClusterSummary("Ring", subtitles, status, role, arcs, entries)
 
 
-def _arc(health: Health, lit: bool | None, shaped: bool, *, calm: bool = False) -> Arc:
-    """Return the drawing style of a partition. `lit` is None unless a node's partitions are
+def _arc(health: Health, highlighted: bool | None, use_shapes: bool, *, muted: bool = False) -> Arc:
+    """Return the drawing style of a partition. `highlighted` is None unless a node's partitions are
     highlighted.
 
     Highlighting never hides a problem, because an unhealthy partition keeps its colour.
     """
-    role, weight = _ROLES[health], _WEIGHTS[health] if shaped else "full"
-    if lit is None:
+    role, weight = _ROLES[health], _WEIGHTS[health] if use_shapes else "full"
+    if highlighted is None:
         return Arc(role, weight, health)
-    if lit:
+    if highlighted:
         return Arc(role if health else "selection", weight, health)
-    if calm:
-        return Arc("border", "line" if shaped else "full")
-    return Arc(role, "line" if shaped and health < Health.CRITICAL else "half", health)
+    if muted:
+        return Arc("border", "line" if use_shapes else "full")
+    return Arc(role, "line" if use_shapes and health < Health.CRITICAL else "half", health)
 
 
 def partition_arcs(
-    partitions: tuple[Health, ...], owned: frozenset[int] | None, shaped: bool
+    partitions: tuple[Health, ...], owned: frozenset[int] | None, use_shapes: bool
 ) -> tuple[tuple[Arc, ...], bool]:
     """Return the drawing style of each partition, and whether the selected node's partitions are
     highlighted.
@@ -248,13 +248,13 @@ def partition_arcs(
     unhealthy = {partition for partition, health in enumerate(partitions) if health}
     # The partitions of the only node that is down already stand out.
     if owned is None or (unhealthy and owned == unhealthy):
-        return tuple(_arc(health, None, shaped) for health in partitions), False
-    arcs = (_arc(h, p in owned, shaped, calm=not unhealthy) for p, h in enumerate(partitions))
+        return tuple(_arc(health, None, use_shapes) for health in partitions), False
+    arcs = (_arc(h, p in owned, use_shapes, muted=not unhealthy) for p, h in enumerate(partitions))
     return tuple(arcs), True
 
 
 def _health_entries(
-    ring: RingTable, health: RingHealth, shaped: bool, *, lit: bool
+    ring: RingTable, health: RingHealth, use_shapes: bool, *, highlighted: bool
 ) -> tuple[LegendEntry, ...]:
     replicas, quorum = ring.replicas, health.quorum
     if ring.led:
@@ -277,7 +277,9 @@ def _health_entries(
             texts[1] = ("divided", "have a quorum on one side")
             texts[2] = ("no quorum", "have a quorum on no side")
     return tuple(
-        LegendEntry(_arc(level, lit or None, shaped), health.partitions.count(level), *text)
+        LegendEntry(
+            _arc(level, highlighted or None, use_shapes), health.partitions.count(level), *text
+        )
         for level, text in zip(Health, texts, strict=True)
         if level is not Health.DEGRADED or ring.led or quorum < replicas
     )
@@ -303,7 +305,7 @@ def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> tuple[lis
 
 
 def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
-    view, glyphs, word = scene.view, SETS[scene.glyphs], master_word(scene)
+    view, glyphs, word = scene.view, SETS[scene.glyphs], master_term(scene)
     engine, masters = engine_info(view), leaders(view, scene.now)
     nodes = counted(len(state.states), "node")
     kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
@@ -311,8 +313,8 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     unwell = sum(condition != "up" for condition in state.conditions.values())
     if len(masters) > 1:
         status, role = f"{glyphs.dead} {len(masters)} {word}s", "bad"
-    elif state.judged.parted:
-        status, role = f"{glyphs.dead} {len(state.judged.parted)} sides", "bad"
+    elif state.membership.network_groups:
+        status, role = f"{glyphs.dead} {len(state.membership.network_groups)} sides", "bad"
     elif masters:
         status, role = f"{word} {shorten(masters[0], 14)}", "warn" if unwell else "good"
     elif has_masters(scene):
@@ -334,7 +336,7 @@ def table_conflict(scene: Scene) -> list[StyledText]:
     state, nodes = ring_state(scene), scene.view.nodes
     if state.table is None or not state.has_ring:
         return []
-    tables = [ring for name in state.judged.observers if (ring := nodes[name].ring) is not None]
+    tables = [ring for name in state.membership.observers if (ring := nodes[name].ring) is not None]
     other = sum(table.digest != state.table.digest for table in tables)
     verb = "uses" if other == 1 else "use"
     return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
@@ -350,13 +352,13 @@ def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> 
     ]
     line = swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
-        entries.append([(glyphs.crown, "title"), (f" {master_word(scene)}", "muted")])
+        entries.append([(glyphs.crown, "title"), (f" {master_term(scene)}", "muted")])
         entries.append([line, (" follows", "muted")])
     elif not state.has_ring and _links(scene, state):
         entries.append([line, (" see each other as alive", "muted")])
     if len(state.states) > CIRCLE_NODES_MAX:
         entries.append([(glyphs.alive, "band"), (" node", "muted")])
-    if state.has_ring and state.judged.parted and not has_masters(scene):
+    if state.has_ring and state.membership.network_groups and not has_masters(scene):
         entries.append([(HINT_MARK, "warn"), (" hints", "muted")])
     if location is not None and location.key:
         entries.append([(KEY_MARK, "accent"), (f" key “{shorten(location.key, 16)}”", "muted")])
@@ -395,10 +397,12 @@ def drawing_sides(state: RingState) -> list[list[NodeId]]:
     if state.table is not None and state.table.led:  # Nodes sit beside the range that they store.
         owned, end = partitions_by_node(state.table), state.table.partitions
         names.sort(key=lambda name: min(owned.get(name, ()), default=end))
-    side_of = {name: index for index, side in enumerate(state.judged.parted) for name in side}
+    side_of = {
+        name: index for index, side in enumerate(state.membership.network_groups) for name in side
+    }
     if not side_of:
         return [names]
-    smallest = len(state.judged.parted) - 1
+    smallest = len(state.membership.network_groups) - 1
     sides: dict[int, list[NodeId]] = {}
     for name in names:
         sides.setdefault(side_of.get(name, smallest), []).append(name)
@@ -422,13 +426,13 @@ def _tags(
             texts = (ordinal,) if ranked else _key_variants(location.key)
             if state.conditions[name] != "down":
                 tags[name] = (Tag(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
-    if state.judged.parted:
-        for name in state.judged.observers:
+    if state.membership.network_groups:
+        for name in state.membership.observers:
             if count := sum(hints.count for hints in nodes[name].hints):
                 texts = (counted(count, "hint"), short_number(count))
                 tags[name] = (*tags.get(name, ()), Tag(HINT_MARK, texts, "warn"))
     elif location is not None:
-        for name, replica in stand_ins(state, location).items():
+        for name, replica in fallback_nodes(state, location).items():
             if any(hints.target == replica and hints.count for hints in nodes[name].hints):
                 tags[name] = (Tag(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
     return tags
@@ -457,11 +461,11 @@ def node_boxes(
         node, condition = scene.view.nodes.get(name), state.conditions[name]
         symbol, caption = "", ""
         if condition != "up":
-            symbol, caption = node_state.glyph(scene.glyphs), node_state.said
+            symbol, caption = node_state.glyph(scene.glyphs), node_state.label
         role = mastership(scene.view, node, scene.now) if node is not None else ""
         if role and condition != "down":
             symbol = glyphs.crown if role == "acting" else glyphs.shadow
-            caption = caption or master_word(scene)
+            caption = caption or master_term(scene)
         selected = name == scene.selected
         boxes[name] = NodeBox(
             name, labels[name], condition, symbol, caption, tags.get(name, ()), selected
@@ -475,10 +479,10 @@ def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
     Each follower is connected to its master. In a cluster with neither masters nor a ring, each
     node is connected to its peers.
     """
-    nodes, judged = scene.view.nodes, state.judged
-    side_of = {name: index for index, side in enumerate(judged.parted) for name in side}
+    nodes, membership = scene.view.nodes, state.membership
+    side_of = {name: index for index, side in enumerate(membership.network_groups) for name in side}
     if has_masters(scene):
-        pairs = [(name, nodes[name].rule.master) for name in judged.observers]
+        pairs = [(name, nodes[name].rule.master) for name in membership.observers]
         pairs = [pair for pair in pairs if state.conditions.get(pair[1], "down") != "down"]
     elif state.has_ring:
         return ()

@@ -41,7 +41,7 @@ def merged_rows(scene: Scene) -> list[EventRow]:
 
     def merge() -> list[EventRow]:
         lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
-        return merge_lines(lines, scene.view.nodes, own=is_own(scene), sampled=sampled)
+        return merge_lines(lines, scene.view.nodes, by_user=is_own(scene), sampled=sampled)
 
     return _ROWS.get(
         events, (end, scene.filter, is_own(scene), len(scene.view.nodes), sampled), merge

@@ -60,7 +60,7 @@ _UNSCHEDULED_US: Final = 10**12
 """Offset that sorts events without a time after all others."""
 
 
-class Due(Struct, frozen=True):
+class Forecast(Struct, frozen=True):
     """An event that will happen unless something changes."""
 
     when: str
@@ -87,7 +87,7 @@ class Due(Struct, frozen=True):
         return f"{self.when}: {self.what}"
 
 
-_FORECASTS: Final[Memo[list[Due]]] = Memo(2)
+_FORECASTS: Final[Memo[list[Forecast]]] = Memo(2)
 
 
 class _Leaving(NamedTuple):
@@ -108,31 +108,33 @@ class _Accused(NamedTuple):
     at: int
 
 
-def forecasts(scene: Scene) -> list[Due]:
+def forecasts(scene: Scene) -> list[Forecast]:
     """Return the expected events, soonest first. Events without a time come last."""
     key = scene.now, scene.own, scene.takes_keys
     return list(_FORECASTS.get(scene.view, key, lambda: _forecasts(scene)))
 
 
-def _forecasts(scene: Scene) -> list[Due]:
+def _forecasts(scene: Scene) -> list[Forecast]:
     view, now = scene.view, scene.now
-    judged = agreement(view, now)
+    membership = agreement(view, now)
     due = [
         *_network_faults(scene),
-        *_death_deadlines(scene, judged),
-        *_ring_removals(scene, judged),
-        *_successions(scene),
+        *_death_deadlines(scene, membership),
+        *_ring_removals(scene, membership),
+        *_failover_forecasts(scene),
     ]
     if engine_info(view) is not None:
-        repairs = remedies(view, split=bool(judged.sides))
+        repairs = remedies(view, split=bool(membership.sides))
         due += [
-            (now + _UNSCHEDULED_US + n, Due(*item, short=_SEE_DIAGNOSIS))
+            (now + _UNSCHEDULED_US + n, Forecast(*item, short=_SEE_DIAGNOSIS))
             for n, item in enumerate(repairs)
         ]
-    elif judged.sides and architecture_of(view) == "masterless":
-        both = "both" if len(judged.sides) == 2 else "all"
+    elif membership.sides and architecture_of(view) == "masterless":
+        both = "both" if len(membership.sides) == 2 else "all"
         condition = SAME_SECRET if assess(view, now).alarm("secrets-differ") else RECONNECTED
-        due.append((now + _UNSCHEDULED_US, Due(condition, f"{both} sides exchange their writes")))
+        due.append(
+            (now + _UNSCHEDULED_US, Forecast(condition, f"{both} sides exchange their writes"))
+        )
     filling: dict[tuple[str, bool], list[NodeView]] = {}
     """The nodes that are receiving partitions, by what they wait for and whether their disks reject
     writes.
@@ -146,27 +148,29 @@ def _forecasts(scene: Scene) -> list[Due]:
         count = counted(sum(node.filling for node in nodes), "more partition")
         event = f"{joined([node.name for node in nodes])} {verb} {count}{f': {reason}' if reason else ''}"
         due.append(
-            (now + _UNSCHEDULED_US, Due(WRITABLE, event)) if refused else (now, Due("now", event))
+            (now + _UNSCHEDULED_US, Forecast(WRITABLE, event))
+            if refused
+            else (now, Forecast("now", event))
         )
-    due += _hints_delivered(scene, judged)
+    due += _hints_delivered(scene, membership)
     return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
 
 
-def _network_faults(scene: Scene) -> list[tuple[int, Due]]:
+def _network_faults(scene: Scene) -> list[tuple[int, Forecast]]:
     """Return forecast entries for injected packet loss and delays. These faults last until an
     operator stops them.
     """
     faults = scene.view.casebook.lives.faults
     late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_order)
     lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_order)
-    due: list[Due] = []
+    due: list[Forecast] = []
     if lossy:
         subject = (
             "packets" if len(lossy) == len(scene.view.nodes) else f"packets of {joined(lossy)}"
         )
         hint = " (:lose nothing stops it)" if scene.own and scene.takes_keys else ""
         due.append(
-            Due(
+            Forecast(
                 UNTIL_STOPPED[scene.own],
                 f"{subject} are dropped on purpose{hint}",
                 short=f"{subject} are dropped",
@@ -175,7 +179,7 @@ def _network_faults(scene: Scene) -> list[tuple[int, Due]]:
     if late:
         delayed = f"packets from {joined(late)} are delayed"
         hint = f" (:slow {late[0]} nothing stops it)" if scene.own and scene.takes_keys else ""
-        due.append(Due(UNTIL_STOPPED[scene.own], f"{delayed} on purpose{hint}", short=delayed))
+        due.append(Forecast(UNTIL_STOPPED[scene.own], f"{delayed} on purpose{hint}", short=delayed))
     return [(0, item) for item in due]
 
 
@@ -183,7 +187,7 @@ _BACK: Final = {"copies-missing": "its replicas are brought up to date"}
 """The result of restarting a node, by the code of the finding that it resolves."""
 
 
-def _successions(scene: Scene) -> list[tuple[int, Due]]:
+def _failover_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
     """Return forecast entries for replacing failed masters. An entry is either a pending election
     or a restart that an operator must perform.
     """
@@ -196,7 +200,7 @@ def _successions(scene: Scene) -> list[tuple[int, Due]]:
     due = [
         (
             now + _UNSCHEDULED_US,
-            Due(
+            Forecast(
                 f"once {name} is back",
                 _BACK.get(code, f"{result} the data on its disk"),
             ),
@@ -212,10 +216,10 @@ def _successions(scene: Scene) -> list[tuple[int, Due]]:
             and promoted.open
             and incident.subject not in start
         ):
-            due.append((now, Due("now", f"a replica of {incident.subject} is elected")))
+            due.append((now, Forecast("now", f"a replica of {incident.subject} is elected")))
     refused = {n for t in view.troubles if t.code == "queries-refused" for n in t.nodes}
     due += [
-        (now, Due("once detected", f"a replica of {name} is elected"))
+        (now, Forecast("once detected", f"a replica of {name} is elected"))
         for name, node in view.nodes.items()
         if name in refused.difference(start)
         and node.process == "gone"
@@ -224,43 +228,44 @@ def _successions(scene: Scene) -> list[tuple[int, Due]]:
     return due
 
 
-def _beliefs(scene: Scene, judged: Agreement, name: NodeId) -> dict[NodeId, Belief]:
+def _beliefs(scene: Scene, membership: Agreement, name: NodeId) -> dict[NodeId, Belief]:
     """Return the membership state that each live node reports for the node `name`.
 
     If that node is actually running, only reports that it is suspect or dead are returned, and only
     until the node refutes them.
     """
     beliefs = {
-        n: scene.view.nodes[n].beliefs.get(name) for n in judged.doubts.get(name, judged.observers)
+        n: scene.view.nodes[n].beliefs.get(name)
+        for n in membership.suspicions.get(name, membership.observers)
     }
     return {n: belief for n, belief in beliefs.items() if belief is not None}
 
 
-def _side_of(judged: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
+def _side_of(membership: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
     """Return the nodes to which a suspicion will spread.
 
     In a network split, this is the whole side that contains `accusers`, the nodes that already
     suspect the member. Otherwise, the result is `accusers`.
     """
-    return next((side for side in judged.parted if {*accusers} <= {*side}), accusers)
+    return next((side for side in membership.network_groups if {*accusers} <= {*side}), accusers)
 
 
-def _death_deadlines(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
+def _death_deadlines(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
     """Forecast when each suspected node will be declared dead. If the node is still running, also
     name the nodes that will declare it dead.
     """
     now = scene.now
-    due: list[tuple[int, Due]] = []
+    due: list[tuple[int, Forecast]] = []
     accused: dict[tuple[NodeId, ...], list[_Accused]] = {}
-    for name in judged.subjects:
-        beliefs = _beliefs(scene, judged, name).values()
+    for name in membership.subjects:
+        beliefs = _beliefs(scene, membership, name).values()
         suspected = [b for b in beliefs if b.state is MemberState.SUSPECT and b.deadline]
         if not suspected or any(b.state is MemberState.DEAD for b in beliefs):
             continue
         first = min(suspected, key=lambda belief: belief.deadline)
-        if by := judged.doubts.get(name):
+        if by := membership.suspicions.get(name):
             item = _Accused(name, first.since, first.deadline)
-            accused.setdefault(_side_of(judged, by), []).append(item)
+            accused.setdefault(_side_of(membership, by), []).append(item)
             continue
         event = f"{name} is declared dead, unless it responds"
         timed = _timed(now, first.since, first.deadline, event)
@@ -277,7 +282,7 @@ def _death_deadlines(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
     return due
 
 
-def _ring_removals(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
+def _ring_removals(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
     """Forecast when dead nodes will be removed from the ring. In a network split, each side removes
     all nodes of the other side together.
     """
@@ -287,35 +292,35 @@ def _ring_removals(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
     leaving: dict[tuple[NodeId, ...], list[_Leaving]] = {}
     """The departing nodes, by the group whose ring they leave."""
     half_gone = False
-    for name in judged.subjects:
-        beliefs = _beliefs(scene, judged, name)
+    for name in membership.subjects:
+        beliefs = _beliefs(scene, membership, name)
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
-        if not dead or (name in judged.doubts and not judged.parted):
+        if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
         since = min(dead.values())
-        side = _side_of(judged, tuple(dead))
-        if not any(_sees_majority(scene, judged, observer) for observer in dead):
+        side = _side_of(membership, tuple(dead))
+        if not any(_sees_majority(scene, membership, observer) for observer in dead):
             half_gone = True
             continue
-        copies = _moving(scene, name, side) if kind == "masterless" else 0
-        group = side if judged.parted else (name,)
+        copies = _replicas_to_rebuild(scene, name, side) if kind == "masterless" else 0
+        group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
         leaving.setdefault(group, []).append(_Leaving(name, since, at, copies))
-    due = [_evicted(scene, judged, whose, gone) for whose, gone in leaving.items()]
-    if half_gone and not judged.parted:
+    due = [_removal_forecast(scene, membership, whose, gone) for whose, gone in leaving.items()]
+    if half_gone and not membership.network_groups:
         due.append(
-            (scene.now + _UNSCHEDULED_US, Due(MOST_BACK, "the missing replicas are rebuilt"))
+            (scene.now + _UNSCHEDULED_US, Forecast(MOST_BACK, "the missing replicas are rebuilt"))
         )
     return due
 
 
-def _sees_majority(scene: Scene, judged: Agreement, observer: NodeId) -> bool:
+def _sees_majority(scene: Scene, membership: Agreement, observer: NodeId) -> bool:
     """Return whether a node sees a majority of the cluster, which it needs to remove other nodes
     from its ring. The rule matches that in `cluster.membership.membership`.
     """
     node = scene.view.nodes[observer]
     members = node.ring.members if node.ring is not None else ()
-    side = next((side for side in judged.parted if observer in side), None)
+    side = next((side for side in membership.network_groups if observer in side), None)
     alive = {n for n, belief in node.beliefs.items() if belief.state is MemberState.ALIVE} | {
         observer
     }
@@ -323,26 +328,30 @@ def _sees_majority(scene: Scene, judged: Agreement, observer: NodeId) -> bool:
     return not members or 2 * len(here) > len(members)
 
 
-def _hints_delivered(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
+def _hints_delivered(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
     """Forecast when the stored hints will be delivered to their target nodes."""
     waiting: dict[NodeId, int] = {}
     across: dict[NodeId, int] = {}
     for node in scene.view.nodes.values():
         if not is_live(node, scene.now):
             continue
-        reached = next((s for s in judged.parted if node.name in s), judged.observers)
+        reached = next(
+            (s for s in membership.network_groups if node.name in s), membership.observers
+        )
         for depth in node.hints:
-            deliverable = across if judged.parted and depth.target not in reached else waiting
+            deliverable = (
+                across if membership.network_groups and depth.target not in reached else waiting
+            )
             deliverable[depth.target] = deliverable.get(depth.target, 0) + depth.count
     deliverable: dict[NodeId, int] = {}
     refused: dict[NodeId, int] = {}
     for name in list(waiting):
-        if judged.doubts.get(name):
+        if membership.suspicions.get(name):
             across[name] = across.get(name, 0) + waiting.pop(name)
-        elif _takes_hints(scene, judged, name):
+        elif _takes_hints(scene, membership, name):
             full = refuses_writes(scene.view.nodes[name], scene.now)
             (refused if full else deliverable)[name] = waiting.pop(name)
-    due = [_hint_destination(scene, judged, target, count) for target, count in waiting.items()]
+    due = [_hint_destination(scene, membership, target, count) for target, count in waiting.items()]
     for at, when, counts in (
         (scene.now, "now", deliverable),
         (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
@@ -351,56 +360,60 @@ def _hints_delivered(scene: Scene, judged: Agreement) -> list[tuple[int, Due]]:
         if counts:
             verb = "receives" if len(counts) == 1 else "receive"
             subject = joined(sorted(counts, key=natural_order))
-            due.append((at, Due(when, f"{subject} {verb} {counted(sum(counts.values()), 'hint')}")))
+            due.append(
+                (at, Forecast(when, f"{subject} {verb} {counted(sum(counts.values()), 'hint')}"))
+            )
     return due
 
 
-def _takes_hints(scene: Scene, judged: Agreement, name: NodeId) -> bool:
+def _takes_hints(scene: Scene, membership: Agreement, name: NodeId) -> bool:
     """Return whether a node is alive and can therefore receive the hints that other nodes have
     stored for it.
     """
     node = scene.view.nodes.get(name)
-    alive = judged.state(name) is MemberState.ALIVE or name in judged.doubts
+    alive = membership.state(name) is MemberState.ALIVE or name in membership.suspicions
     return node is not None and is_live(node, scene.now) and alive
 
 
-def _timed(now: int, since: int, at: int, event: str) -> Due:
+def _timed(now: int, since: int, at: int, event: str) -> Forecast:
     if at <= now:
-        return Due("any moment now", event, 0.0)
-    return Due(f"in {duration(at - now)}", event, min(1.0, (at - now) / max(1, at - since)))
+        return Forecast("any moment now", event, 0.0)
+    return Forecast(f"in {duration(at - now)}", event, min(1.0, (at - now) / max(1, at - since)))
 
 
 def _hint_destination(
-    scene: Scene, judged: Agreement, target: NodeId, count: int
-) -> tuple[int, Due]:
+    scene: Scene, membership: Agreement, target: NodeId, count: int
+) -> tuple[int, Forecast]:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
-    now, node, state = scene.now, scene.view.nodes.get(target), judged.state(target)
+    now, node, state = scene.now, scene.view.nodes.get(target), membership.state(target)
     hints = counted(count, "hint")
     if state in (MemberState.REMOVED, MemberState.LEFT):
         verb = "goes" if count == 1 else "go"
-        return now, Due("now", f"{hints} for {target} {verb} to the new replicas")
+        return now, Forecast("now", f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
-    return now + _UNSCHEDULED_US, Due(f"once {target} is back", f"it receives {hints}", user=user)
+    return now + _UNSCHEDULED_US, Forecast(
+        f"once {target} is back", f"it receives {hints}", user=user
+    )
 
 
-def _moving(scene: Scene, name: NodeId, without: tuple[NodeId, ...]) -> int:
+def _replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeId, ...]) -> int:
     """Return how many of a node's replicas will be rebuilt on other nodes after its removal.
 
-    In a network split, `without` lists the nodes on the side that removes the node. If that side
+    In a network split, `excluded` lists the nodes on the side that removes the node. If that side
     has fewer nodes than the replication factor, the result is 0.
     """
     ring = common_ring(scene.view.nodes, scene.now)
-    sides = agreement(scene.view, scene.now).parted
-    if ring is None or (sides and len(without) < ring.replicas):
+    sides = agreement(scene.view, scene.now).network_groups
+    if ring is None or (sides and len(excluded) < ring.replicas):
         return 0
-    if sides and not any(set(without) <= set(side) for side in sides):
+    if sides and not any(set(excluded) <= set(side) for side in sides):
         return 0
     return replicas_per_member(ring).get(name, 0)
 
 
-def _evicted(
-    scene: Scene, judged: Agreement, whose: tuple[NodeId, ...], gone: list[_Leaving]
-) -> tuple[int, Due]:
+def _removal_forecast(
+    scene: Scene, membership: Agreement, dead_nodes: tuple[NodeId, ...], gone: list[_Leaving]
+) -> tuple[int, Forecast]:
     """Return the forecast for removing a group of dead nodes from the ring. The forecast gives the
     time and says where their replicas will be rebuilt.
     """
@@ -408,10 +421,10 @@ def _evicted(
     count = sum(item.copies for item in gone)
     replicas, one = counted(count, "replica"), len(gone) == 1
     event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
-    if judged.parted:
-        event = short = f"{event} of {joined(whose)}"
+    if membership.network_groups:
+        event = short = f"{event} of {joined(dead_nodes)}"
         if count:
-            event = f"{joined(whose)} take over the {replicas} of {joined(names)}"
+            event = f"{joined(dead_nodes)} take over the {replicas} of {joined(names)}"
             short = f"the majority side takes over {replicas}"
     elif count:
         ring = common_ring(scene.view.nodes, scene.now)

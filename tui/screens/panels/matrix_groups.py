@@ -54,16 +54,16 @@ def _grouped(names: list[NodeId], groups_max: int) -> tuple[tuple[NodeId, ...], 
     return tuple(tuple(names[i : i + size]) for i in range(0, len(names), size))
 
 
-def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, judged: Agreement) -> None:
+def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agreement) -> None:
     """Draw the membership matrix of a large cluster, in which several nodes share each row and
     column.
     """
     columns = box.width - _LABEL_WIDTH - _LAG_WIDTH
-    if not judged.observers or columns < 1 or box.height <= _TEXT_ROWS:
+    if not membership.observers or columns < 1 or box.height <= _TEXT_ROWS:
         if box.height and scene.view.nodes:
-            frame.runs(box.x, box.y, not_alive(judged, box.width))
+            frame.runs(box.x, box.y, not_alive(membership, box.width))
         return
-    names, observers = list(scene.view.nodes), list(judged.observers)
+    names, observers = list(scene.view.nodes), list(membership.observers)
     groups = node_groups(names, observers, columns, box.height - _TEXT_ROWS)
     frame.text(box.x, box.y, first_fitting(_scale(scene, groups), box.width), "muted")
     x, step = box.x + _LABEL_WIDTH, min(2, columns // len(groups.columns))
@@ -78,8 +78,8 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, judged: Agreement
         label = first_fitting([f"{row[0]}–{row[-1]}"] * (len(row) > 1), _LABEL_WIDTH - 1)
         label = label or fit(row[0] + "…" * (len(row) > 1), _LABEL_WIDTH - 1)
         frame.text(box.x, y, label, "selection" if scene.selected in row else "title", bold=True)
-        _paint_cells(frame, scene, Box(x, y, step, 1), row, groups, judged)
-        since = min((at for name in row if (at := judged.stale_since(name))), default=0)
+        _paint_cells(frame, scene, Box(x, y, step, 1), row, groups, membership)
+        since = min((at for name in row if (at := membership.stale_since(name))), default=0)
         frame.right(
             right, y, age(scene.now - since) if since else "–", "warn" if since else "faint"
         )
@@ -90,7 +90,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, judged: Agreement
         if scene.selected is not None and scene.selected in members:
             frame.text(x + column * step, y, "^" if scene.glyphs == "ascii" else "▴", "selection")
             frame.text(box.x, y, fit(scene.selected, _LABEL_WIDTH - 1), "selection", bold=True)
-    frame.runs(box.x, y + 1, not_alive(judged, box.width))
+    frame.runs(box.x, y + 1, not_alive(membership, box.width))
 
 
 def _scale(scene: Scene, groups: NodeGroups) -> list[str]:
@@ -108,14 +108,14 @@ def _paint_cells(
     first: Box,
     row: tuple[NodeId, ...],
     groups: NodeGroups,
-    judged: Agreement,
+    membership: Agreement,
 ) -> None:
     glyphs = SETS[scene.glyphs]
     differing = {
         name
         for observer in row
-        if not judged.parted or judged.stale_since(observer)
-        for name in judged.differing.get(observer, ())
+        if not membership.network_groups or membership.stale_since(observer)
+        for name in membership.differing.get(observer, ())
     }
     for column, members in enumerate(groups.columns):
         state = _worst_state(scene, row, members)
@@ -145,14 +145,16 @@ def _worst_state(
     return next((state for state in _WORST_FIRST if state in states), MemberState.ALIVE)
 
 
-def not_alive(judged: Agreement, width: int) -> StyledText:
+def not_alive(membership: Agreement, width: int) -> StyledText:
     """List the nodes that the majority doesn't consider alive."""
     by_state: dict[str, list[NodeId]] = {}
-    for name, subject in judged.subjects.items():
+    for name, subject in membership.subjects.items():
         if subject.majority is not None and subject.majority.state is not MemberState.ALIVE:
             by_state.setdefault(subject.majority.state.name.lower(), []).append(name)
     states = "; ".join(f"{listed(names)} {word}" for word, names in by_state.items())
     text = (
-        f"majority view: {states or 'all nodes alive'}" if judged.observers else "no node reports"
+        f"majority view: {states or 'all nodes alive'}"
+        if membership.observers
+        else "no node reports"
     )
     return [(fit(text, width), "warn" if states else "muted")]

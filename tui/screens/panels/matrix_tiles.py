@@ -75,9 +75,9 @@ def node_labels(scene: Scene, width: int) -> dict[str, str]:
 
 def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the matrix. If a tile for each pair of nodes doesn't fit, neighbouring nodes share cells."""
-    judged = agreement(scene.view, scene.now)
+    membership = agreement(scene.view, scene.now)
     grid = _grid(scene, box.inset(2, 1))
-    status, role = _status(scene, judged)
+    status, role = _status(scene, membership)
     inner = paint_panel(
         frame,
         box,
@@ -85,18 +85,18 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
         subtitle="each row is one node's view" if grid is not None else "",
         status=status,
         status_role=role,
-        legend=_legend(scene, judged, tiled=grid is not None),
+        legend=_legend(scene, membership, tiled=grid is not None),
     )
     if grid is None:
-        paint_grouped_matrix(frame, scene, inner, judged)
+        paint_grouped_matrix(frame, scene, inner, membership)
         return
     _paint_headings(frame, scene, grid)
     labels = node_labels(scene, grid.tiles_x - grid.left - (3 if grid.follows_x else 1))
     for row, node in enumerate(scene.view.nodes.values()):
         y = grid.top + 1 + row * grid.step_y
-        _paint_row(frame, scene, grid, y, node, labels[node.name], judged)
+        _paint_row(frame, scene, grid, y, node, labels[node.name], membership)
         frame.hit(inner.x, y, inner.width, grid.step_y, node.name)
-    _paint_totals(frame, scene, grid, judged)
+    _paint_totals(frame, scene, grid, membership)
 
 
 def _grid(scene: Scene, box: Box) -> _Grid | None:
@@ -122,20 +122,20 @@ def _grid(scene: Scene, box: Box) -> _Grid | None:
     )
 
 
-def _status(scene: Scene, judged: Agreement) -> tuple[list[str], str]:
-    if judged.sides:
-        sides = " | ".join(listed(side, 4) for side in judged.sides)
-        return [f"split: {sides}", f"split: {len(judged.sides)} sides", "split"], "bad"
-    count = len(judged.observers)
+def _status(scene: Scene, membership: Agreement) -> tuple[list[str], str]:
+    if membership.sides:
+        sides = " | ".join(listed(side, 4) for side in membership.sides)
+        return [f"split: {sides}", f"split: {len(membership.sides)} sides", "split"], "bad"
+    count = len(membership.observers)
     if count < 2:
         return (["only one view"], "muted") if count else (["no node reports"], "warn")
-    largest = 1 + max(matching_views(scene.view, judged).values())
+    largest = 1 + max(matching_views(scene.view, membership).values())
     if largest == count:
         return [f"{SETS[scene.glyphs].yes} all {count} views agree"], "good"
     return [f"{largest} of {count} views agree" if largest > 1 else "all views differ"], "warn"
 
 
-def _legend(scene: Scene, judged: Agreement, *, tiled: bool) -> list[StyledText]:
+def _legend(scene: Scene, membership: Agreement, *, tiled: bool) -> list[StyledText]:
     """Return the legend of the membership matrix. The legend always explains the system's
     main states. Other symbols are explained only if they appear.
     """
@@ -145,18 +145,18 @@ def _legend(scene: Scene, judged: Agreement, *, tiled: bool) -> list[StyledText]
         (glyphs.suspect, "suspect", "suspect"),
         (glyphs.dead, "dead", "dead"),
     ]
-    beliefs = (belief for name in judged.observers for belief in nodes[name].beliefs.values())
+    beliefs = (belief for name in membership.observers for belief in nodes[name].beliefs.values())
     if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
-    if any(s.dissent for name in judged.observers for s in judged.seen_by(name).values()):
-        reference = "its side" if judged.parted else "majority"
+    if any(s.dissent for name in membership.observers for s in membership.seen_by(name).values()):
+        reference = "its side" if membership.network_groups else "majority"
         entries.append((glyphs.differs, "warn", f"differs from {reference}"))
-    if tiled and len(judged.observers) < len(nodes):
+    if tiled and len(membership.observers) < len(nodes):
         entries.append((glyphs.silent, "faint", "no report"))
-    rows = [nodes[name].beliefs for name in judged.observers]
+    rows = [nodes[name].beliefs for name in membership.observers]
     if any(len(row) < len(nodes) - 1 for row in rows):
         entries.append((glyphs.joining, "joining", "unknown"))
-    if any(judged.state(name) is MemberState.LEFT for name in nodes):
+    if any(membership.state(name) is MemberState.LEFT for name in nodes):
         entries.append((glyphs.left, "muted", "left"))
     counts = tiled and engine_info(scene.view) is None
     if counts and any(belief.incarnation for row in rows for belief in row.values()):
@@ -183,10 +183,16 @@ def _paint_headings(frame: Frame, scene: Scene, grid: _Grid) -> None:
 
 
 def _paint_row(
-    frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, label: str, judged: Agreement
+    frame: Frame,
+    scene: Scene,
+    grid: _Grid,
+    y: int,
+    node: NodeView,
+    label: str,
+    membership: Agreement,
 ) -> None:
     middle = y + (grid.step_y - 1) // 2
-    reporting, selected = node.name in judged.observers, node.name == scene.selected
+    reporting, selected = node.name in membership.observers, node.name == scene.selected
     x = grid.left + (2 if grid.follows_x else 0)
     if selected:
         frame.text(grid.left - 1, middle, SETS[scene.glyphs].here, "selection", bold=True)
@@ -197,28 +203,28 @@ def _paint_row(
         master, role = followed_master(scene, node)
         frame.text(grid.follows_x, middle, fit(master, _FOLLOWS_WIDTH), role)
     for column, other in enumerate(scene.view.nodes):
-        tile = _tile(scene, node, other, judged)
+        tile = _tile(scene, node, other, membership)
         _paint_tile(frame, scene, grid, grid.tiles_x + column * grid.step_x, y, tile)
-    others = len(judged.observers) - 1
+    others = len(membership.observers) - 1
     if reporting and others:
-        matching = matching_views(scene.view, judged)[node.name]
+        matching = matching_views(scene.view, membership)[node.name]
         text = f"{matching} of {others}" if grid.roomy else f"{matching}/{others}"
         frame.right(grid.right, middle, text, "" if matching == others else "warn")
     elif reporting:
         frame.right(grid.right, middle, "–", "faint")
     else:
         process = {"gone": "down", "paused": "paused"}.get(node.process, "silent")
-        frame.right(grid.right, middle, "left" if has_left(node, judged) else process, "faint")
+        frame.right(grid.right, middle, "left" if has_left(node, membership) else process, "faint")
 
 
-def _tile(scene: Scene, node: NodeView, other: NodeId, judged: Agreement) -> _Tile:
+def _tile(scene: Scene, node: NodeView, other: NodeId, membership: Agreement) -> _Tile:
     glyphs = SETS[scene.glyphs]
     if other == node.name:
         return _Tile(("self", glyphs.left), "faint")
-    if node.name not in judged.observers:
-        symbol = glyphs.left if has_left(node, judged) else glyphs.silent
+    if node.name not in membership.observers:
+        symbol = glyphs.left if has_left(node, membership) else glyphs.silent
         return _Tile((symbol,), "faint", "bar.bg")
-    odd = differs(node, judged.seen_by(node.name)[other])
+    odd = differs(node, membership.seen_by(node.name)[other])
     belief = node.beliefs.get(other)
     if belief is None:
         return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)
@@ -257,17 +263,17 @@ def _paint_tile(frame: Frame, scene: Scene, grid: _Grid, x: int, y: int, tile: _
         frame.text(x - 1, middle, SETS[scene.glyphs].differs, "warn", bold=True)
 
 
-def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, judged: Agreement) -> None:
+def _paint_totals(frame: Frame, scene: Scene, grid: _Grid, membership: Agreement) -> None:
     """Draw the totals row of the membership matrix. Each total is the number of nodes that consider
     the column's node alive. The row is omitted if the numbers don't fit.
     """
     y = grid.top + 1 + len(scene.view.nodes) * grid.step_y
-    digits = len(str(len(judged.observers)))
+    digits = len(str(len(membership.observers)))
     if digits >= grid.step_x or len(scene.view.nodes) < 2:
         return
     frame.text(grid.left, y, "seen alive" if grid.roomy else "alive", "muted")
     for column, name in enumerate(scene.view.nodes):
-        alive, others = seen_alive_by(scene.view, judged, name)
+        alive, others = seen_alive_by(scene.view, membership, name)
         text = first_fitting(
             [f"{alive} of {others}", f"{alive}/{others}", f"{alive}"], grid.tile_width
         )

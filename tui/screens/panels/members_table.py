@@ -58,7 +58,7 @@ class Members(NamedTuple):
     """The values that all rows of the panel are computed from."""
 
     scene: Scene
-    judged: Agreement
+    membership: Agreement
     states: dict[NodeId, NodeState]
     replicas: dict[NodeId, int]
     """The number of partition replicas per node. Empty if the cluster has no meaningful ring."""
@@ -69,8 +69,8 @@ class Members(NamedTuple):
 
 
 def summarize_members(scene: Scene, name_width: int) -> Members:
-    view, judged = scene.view, agreement(scene.view, scene.now)
-    states = {name: state_of(node, judged, scene.now) for name, node in view.nodes.items()}
+    view, membership = scene.view, agreement(scene.view, scene.now)
+    states = {name: state_of(node, membership, scene.now) for name, node in view.nodes.items()}
     ring = common_ring(view.nodes, scene.now)
     partitioned = ring is not None and ring.partitions > 1 and architecture_of(view) not in _ELECTED
     short = short_names(view.nodes, name_width)
@@ -80,7 +80,7 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
         node.rule.leads or node.rule.master for node in view.nodes.values()
     )
     longest = max(map(text_width, labels.values()), default=0)
-    return Members(scene, judged, states, replicas, labels, longest, has_masters)
+    return Members(scene, membership, states, replicas, labels, longest, has_masters)
 
 
 def _elide(name: str, width: int) -> str:
@@ -99,8 +99,8 @@ def followed_master(scene: Scene, node: NodeView) -> tuple[str, str]:
 
 def state_label(members: Members, name: NodeId) -> StyledText:
     state = members.states[name]
-    role = "muted" if state.well else state.role
-    return [(state.glyph(members.scene.glyphs), state.role), (f" {state.said}", role)]
+    role = "muted" if state.healthy else state.role
+    return [(state.glyph(members.scene.glyphs), state.role), (f" {state.label}", role)]
 
 
 def hint_count(node: NodeView) -> int:
@@ -159,13 +159,13 @@ def _observer_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, 
 
 
 def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeView) -> StyledText:
-    glyphs, judged = SETS[members.scene.glyphs], members.judged
+    glyphs, membership = SETS[members.scene.glyphs], members.membership
     marks: StyledText = [(indent, "")] if indent else []
     for heading, (name, observer) in zip(headings, members.scene.view.nodes.items(), strict=True):
         belief = observer.beliefs.get(node.name)
-        if name == node.name or has_left(observer, judged):
+        if name == node.name or has_left(observer, membership):
             mark = "·", "faint"
-        elif name not in judged.observers:
+        elif name not in membership.observers:
             mark = "–", "faint"
         elif belief is None:
             mark = glyphs.joining, "joining"
@@ -176,9 +176,9 @@ def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeV
 
 
 def _trusted_by(members: Members, node: NodeView) -> StyledText:
-    subject = members.judged.subjects[node.name]
+    subject = members.membership.subjects[node.name]
     text = f"{subject.observers - subject.accusers} of {subject.observers}"
-    if not subject.observers or has_left(node, members.judged):
+    if not subject.observers or has_left(node, members.membership):
         return [("–", "faint")]
     return [(text, "suspect" if subject.accusers else "")]
 
@@ -189,7 +189,7 @@ def _master(members: Members, node: NodeView) -> StyledText:
 
 def _replicas(members: Members, node: NodeView) -> StyledText:
     state = members.states[node.name]
-    return [(f"{members.replicas.get(node.name, 0):,}", "" if state.well else state.role)]
+    return [(f"{members.replicas.get(node.name, 0):,}", "" if state.healthy else state.role)]
 
 
 def _reported(value: Callable[[NodeView], int], role: str) -> Callable[..., StyledText]:
@@ -210,7 +210,7 @@ def _reported(value: Callable[[NodeView], int], role: str) -> Callable[..., Styl
 
 def _last_heard(members: Members, node: NodeView) -> StyledText:
     view, now = members.scene.view, members.scene.now
-    heard = [view.nodes[name].heard.get(node.name, 0) for name in members.judged.observers]
+    heard = [view.nodes[name].heard.get(node.name, 0) for name in members.membership.observers]
     last = node.reported_at if len(view.nodes) == 1 else max(heard, default=0)
     # The nodes of an external system can contact each other much less often.
     late = last and now - last > LATE_US and engine_info(view) is None
@@ -367,7 +367,7 @@ def _paint_terms(
     start = scene.now - span_us
     axis = TimeAxis(0, box.width, start, span_us)
     columns: dict[NodeId, set[int]] = {}
-    for term in scene.view.court.reigns:
+    for term in scene.view.court.terms:
         end = term.ended or scene.now
         if end > start:
             covered = range(axis.column(term.began), axis.column(end) + 1)
@@ -390,7 +390,7 @@ def node_details(scene: Scene, node: NodeView) -> list[str]:
         if reports(scene.view, "operations") and (rate := _rate(scene, node)):
             details.append(f"{rate} ops/s")
     if node.gossip not in ("", UNKNOWN_ADDRESS) and (
-        node.telling is None or not node.telling.tells
+        node.telling is None or not node.telling.metrics
     ):
         details.append(node.gossip)
     return details

@@ -8,7 +8,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import (
     has_masters,
-    master_word,
+    master_term,
     node_labels,
     ring_state,
     rows_to_show,
@@ -27,7 +27,7 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
     names = rows_to_show(scene, list(state.states), inner.height, ())
     labels = node_labels(tuple(state.states), max(5, inner.width // 3))
     label_width = max((len(labels[name]) for name in names), default=0)
-    word_width = max((len(state.states[name].said) for name in names), default=0)
+    word_width = max((len(state.states[name].label) for name in names), default=0)
     if label_width + word_width + 4 > inner.width:
         return
     for y, name in enumerate(names, start=inner.y):
@@ -35,7 +35,7 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
         text_role, fill = ("badge", "selection") if selected else ("title", "")
         frame.text(inner.x, y, labels[name], text_role, bg=fill, bold=True)
         x = inner.x + label_width + 2
-        frame.text(x, y, f"{node_state.glyph(scene.glyphs)} {node_state.said}", node_state.role)
+        frame.text(x, y, f"{node_state.glyph(scene.glyphs)} {node_state.label}", node_state.role)
         x += word_width + 4
         variants, role = _role(scene, name, labels) if led else _peers(scene, name, labels)
         frame.text(x, y, first_fitting(variants, inner.right - x), role)
@@ -46,7 +46,7 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _role(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str], str]:
-    node, word = scene.view.nodes.get(name), master_word(scene)
+    node, word = scene.view.nodes.get(name), master_term(scene)
     if node is None or not is_live(node, scene.now):
         return ["not reporting"], "faint"
     rule = node.rule

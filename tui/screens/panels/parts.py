@@ -24,17 +24,19 @@ TONE_ROLE: Final = {"plain": "", "good": "good", "warn": "warn", "bad": "bad", "
 
 
 @lru_cache(maxsize=64)
-def _words(wanted: str) -> tuple[tuple[str, bool], ...]:
-    words = [(word.removeprefix("!"), not word.startswith("!")) for word in wanted.lower().split()]
+def _words(filter_text: str) -> tuple[tuple[str, bool], ...]:
+    words = [
+        (word.removeprefix("!"), not word.startswith("!")) for word in filter_text.lower().split()
+    ]
     return tuple((word, required) for word, required in words if word)
 
 
-def matches_filter(wanted: str, text: str) -> bool:
+def matches_filter(filter_text: str, text: str) -> bool:
     """Return whether a text matches a filter."""
-    if not wanted:
+    if not filter_text:
         return True
     text = text.lower()
-    return all((word in text) == required for word, required in _words(wanted))
+    return all((word in text) == required for word, required in _words(filter_text))
 
 
 def filtered_lines(scene: Scene, lines: Iterable[EventLine]) -> list[EventLine]:
@@ -49,19 +51,19 @@ def filtered_nodes(scene: Scene) -> list[NodeView]:
     nodes = list(scene.view.nodes.values())
     if not scene.filter:
         return nodes
-    judged = agreement(scene.view, scene.now)
+    membership = agreement(scene.view, scene.now)
     return [
         node for node in nodes
         if matches_filter(
             scene.filter,
-            f"{node.name} {(state := state_of(node, judged, scene.now)).word} {state.said}",
+            f"{node.name} {(state := state_of(node, membership, scene.now)).word} {state.label}",
         )
     ]  # fmt: skip
 
 
-def hidden(shown: int, of: int) -> str:
+def hidden(visible: int, total: int) -> str:
     """Describe how many rows the filter hides, or return an empty string if it hides none."""
-    return f"{of - shown:,} of {of:,} hidden" if shown < of else ""
+    return f"{total - visible:,} of {total:,} hidden" if visible < total else ""
 
 
 def visible_names(names: list[NodeId], selected: NodeId | None, rows: int) -> list[NodeId]:

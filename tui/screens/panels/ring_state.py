@@ -40,7 +40,7 @@ class RingState(NamedTuple):
     """The ownership table that most nodes use. None if the cluster doesn't partition its keys."""
     has_ring: bool
     """Whether the table is drawn as a ring. It is not if one master is in charge of all keys."""
-    judged: Agreement
+    membership: Agreement
     states: dict[NodeId, NodeState]
     """Every node that hasn't left, and every member of the table."""
     conditions: dict[NodeId, Condition]
@@ -73,7 +73,7 @@ def _ring_state(scene: Scene) -> RingState:
     return RingState(table, has_ring, agreement(view, scene.now), states, conditions)
 
 
-def master_word(scene: Scene) -> str:
+def master_term(scene: Scene) -> str:
     """Return the word that the dashboard uses for a master node. The word is "leader" for an
     external system that elects one node for all keys, and "master" otherwise.
     """
@@ -112,7 +112,7 @@ def marked_partition(scene: Scene) -> int | None:
     return None if location is None else location.partition
 
 
-def stand_ins(state: RingState, location: Location) -> dict[NodeId, NodeId]:
+def fallback_nodes(state: RingState, location: Location) -> dict[NodeId, NodeId]:
     """Return the fallback nodes that accept a partition's writes while replicas are down. The
     result maps each fallback node to the replica that it replaces.
     """

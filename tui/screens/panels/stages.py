@@ -187,7 +187,7 @@ def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
     return tuple(
         name
         for name in names
-        if (name in begun or name not in REQUIRED_FIGURE or REQUIRED_FIGURE[name] in engine.tells)
+        if (name in begun or name not in REQUIRED_FIGURE or REQUIRED_FIGURE[name] in engine.metrics)
         and (engine.suspects or name != "suspected" or has_suspicion)
     )
 
@@ -225,10 +225,12 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
     view = scene.view
     if not stage.began:
         return stage
-    judged = agreement(view, scene.now)
+    membership = agreement(view, scene.now)
     cut_off = {each.subject for each in with_same_cause(scene, incident)}
-    side = next((side for side in judged.sides if stage.open and incident.subject in side), cut_off)
-    others = [name for name in judged.observers if name not in side]
+    side = next(
+        (side for side in membership.sides if stage.open and incident.subject in side), cut_off
+    )
+    others = [name for name in membership.observers if name not in side]
     if len(side) < 2 or not others:
         return stage
 
@@ -275,7 +277,7 @@ def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
     """
     if incident is None:
         return IncidentStage("promoted")
-    reigns, began = scene.view.court.reigns, incident.began
+    reigns, began = scene.view.court.terms, incident.began
     previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
     returned = incident.stage("back").ended or incident.ended
     successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
@@ -370,15 +372,15 @@ def stage_amount(stage: IncidentStage) -> tuple[str, str]:
 
 
 def wait_text(
-    stage: IncidentStage, incident: Incident, most: int = 4, *, suspects: bool = True
+    stage: IncidentStage, incident: Incident, limit: int = 4, *, suspects: bool = True
 ) -> str:
     """Describe what a recovery stage is waiting for, such as "a node to suspect n3". Return an
     empty string if the stage isn't waiting.
 
-    The text follows the words "waiting for". If there are more than `most` nodes, the text gives
+    The text follows the words "waiting for". If there are more than `limit` nodes, the text gives
     their number instead of their names. `suspects` says whether the system has a suspect state.
     """
-    node, nodes = incident.subject, joined(stage.wait_nodes, most)
+    node, nodes = incident.subject, joined(stage.wait_nodes, limit)
     state = "dead" if stage.name == "dead" else "alive"
     texts = {
         "detection": f"a node to suspect {node}"

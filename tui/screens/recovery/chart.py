@@ -141,10 +141,10 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
         if not same_side or not (stage.overtaken or stage.witness in same_side):
             return ""
         return f"{with_verb(same_side, 'was', 'were')} on the same side"
-    judged = agreement(scene.view, scene.now)
-    side = next((side for side in judged.sides if subject in side), ())
+    membership = agreement(scene.view, scene.now)
+    side = next((side for side in membership.sides if subject in side), ())
     same_side = [name for name in side if name != subject]
-    others = [name for name in judged.observers if name not in side]
+    others = [name for name in membership.observers if name not in side]
     beliefs = [scene.view.nodes[name].beliefs.get(subject) for name in others]
     if not same_side or not all(b is not None and DEAD <= b.state <= REMOVED for b in beliefs):
         return ""
@@ -166,7 +166,7 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
     """
     if separated := cut_off_with(scene, incident, incident.stage(stage.name)):
         return [separated], "muted"
-    if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).parted:
+    if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).network_groups:
         return ["blocked by the split"], "muted"
     if stage.name == "back" and (action := remedy(scene, incident)):
         return [f"waiting for you: {label}" for label in action.labels], "accent"
@@ -176,7 +176,7 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
         wait = wait_text(stage, incident, suspects=suspects)
-        brief = wait_text(stage, incident, most=1, suspects=suspects)
+        brief = wait_text(stage, incident, limit=1, suspects=suspects)
         variants = [f"waiting for {wait}", f"waiting for {brief}", f"needs {brief}"]
         # The names in an external system can be too long for any of these variants.
         variants += [_BRIEF_WAITS.get(stage.wait_code, "waiting")] * bool(engine_info(scene.view))
@@ -297,7 +297,7 @@ def paint_chart(
         costs = _fitting_costs(exposure(scene, axis, incident), len(stages), rows)
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
-    _paint_headings(frame, box, columns, bounded=bool(limits), noted=incident is not None)
+    _paint_headings(frame, box, columns, bounded=bool(limits), has_notes=incident is not None)
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
     shown = _fitting(stages, rows - len(costs))
@@ -381,14 +381,14 @@ def _paint_measured(
 
 
 def _paint_headings(
-    frame: Frame, box: Box, columns: _Columns, *, bounded: bool, noted: bool
+    frame: Frame, box: Box, columns: _Columns, *, bounded: bool, has_notes: bool
 ) -> None:
     frame.text(box.x, box.y, "stage", "muted")
-    frame.right(columns.figures + 9, box.y, "took" if noted else "", "muted")
+    frame.right(columns.figures + 9, box.y, "took" if has_notes else "", "muted")
     frame.right(columns.figures + FIGURE_COLUMNS, box.y, "bound" if bounded else "", "muted")
     if columns.earlier:
         frame.right(columns.earlier + EARLIER_COLUMNS, box.y, "earlier (range)", "muted")
-    if columns.notes and noted:
+    if columns.notes and has_notes:
         frame.text(columns.notes, box.y, "details", "muted")
 
 
@@ -553,7 +553,7 @@ def _split_costs(
         return float(incident.began <= sample.at and (not healed or sample.at < healed))
 
     def masters(sample: ClusterSample) -> float:
-        reigns = scene.view.court.reigns
+        reigns = scene.view.court.terms
         return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
 
     if 2 * cut_off < replicas:

@@ -34,7 +34,7 @@ from tui.screens.observed.recovery import (
     merged_stages,
     shown_recovery,
 )
-from tui.screens.panels.forecast import Due, forecasts
+from tui.screens.panels.forecast import Forecast, forecasts
 from tui.screens.panels.links import text_links
 from tui.screens.panels.stages import (
     SHORT_TITLES,
@@ -121,7 +121,7 @@ def paint_forecasts(
     box: Box,
     incident: Incident | None,
     stages: list[IncidentStage],
-    due: list[Due],
+    due: list[Forecast],
 ) -> None:
     """Draw the expected events, one per row. If no event is expected, draw a suggested next step
     instead.
@@ -132,11 +132,11 @@ def paint_forecasts(
         _paint_next_step(frame, scene, box, incident, stages)
 
 
-def _countdowns_first(due: list[Due]) -> list[Due]:
+def _countdowns_first(due: list[Forecast]) -> list[Forecast]:
     return sorted(due, key=lambda each: each.left < 0)
 
 
-def _later_forecasts(due: list[Due], width: int) -> str:
+def _later_forecasts(due: list[Forecast], width: int) -> str:
     """Summarize, for the bottom border, the forecasts that don't fit in the panel."""
     if not due:
         return ""
@@ -297,7 +297,7 @@ def _paint_strip(
     box: Box,
     incident: Incident | None,
     stages: list[IncidentStage],
-    due: list[Due],
+    due: list[Forecast],
     recovery: NodeRecovery | None,
 ) -> None:
     """Draw the recovery stages side by side in the box's first row. If the box has a second row,
@@ -361,7 +361,7 @@ def _paint_strip(
 
 
 def _stage_figure(
-    scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Due]
+    scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Forecast]
 ) -> tuple[tuple[str, ...], str]:
     """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
@@ -389,7 +389,9 @@ def _stage_figure(
     return tuple(each.when for each in starts), "muted"
 
 
-def _paint_forecast(frame: Frame, scene: Scene, box: Box, due: Due, *, first: bool = False) -> None:
+def _paint_forecast(
+    frame: Frame, scene: Scene, box: Box, due: Forecast, *, first: bool = False
+) -> None:
     """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
     glyphs, timed = SETS[scene.glyphs], due.left >= 0
     when = capitalized(due.when)

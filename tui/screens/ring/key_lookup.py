@@ -11,7 +11,13 @@ from tui.draw.frame import Frame
 from tui.draw.node_box import NodeBox, node_colours
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
-from tui.screens.panels.ring_state import RingState, node_labels, ring_state, shorten, stand_ins
+from tui.screens.panels.ring_state import (
+    RingState,
+    fallback_nodes,
+    node_labels,
+    ring_state,
+    shorten,
+)
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import Location, fallbacks, hash_tag, quorums, slot_range
@@ -129,7 +135,7 @@ def _steps(
         return [*steps, _Step("replicas", replicas[1:], derived=False)] if replicas[1:] else steps
     steps.append(_Step("replicas", replicas))
     if state.has_ring and (spare := fallbacks(ring, location.partition)):
-        active = stand_ins(state, location)
+        active = fallback_nodes(state, location)
         chips = [
             _Chip(
                 chip(name).text,
@@ -232,14 +238,18 @@ def _note(
         if down:
             return [f"{subject}."], "warn"
         return [_WITH_MASTER.get(architecture_of(scene.view), "")], "muted"
-    sides = [side for side in state.judged.parted if not set(side).isdisjoint(location.replicas)]
+    sides = [
+        side
+        for side in state.membership.network_groups
+        if not set(side).isdisjoint(location.replicas)
+    ]
     if len(sides) > 1:
         short = "The split divides the replicas."
         return [f"{short} They can diverge until it heals.", short], "warn"
-    if state.judged.parted:
+    if state.membership.network_groups:
         short = "The replicas are on one side."
         return [f"{short} Fallbacks serve the other side.", short], "warn"
-    if active := list(stand_ins(state, location)):
+    if active := list(fallback_nodes(state, location)):
         keeps = f"{with_verb(active, 'keeps', 'keep')}"
         long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."
         return [long, f"{subject}; {keeps} hints.", f"{subject}."], "warn"

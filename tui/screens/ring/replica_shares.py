@@ -67,7 +67,13 @@ def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dic
     profile = next((node.profile for node in scene.view.nodes.values() if node.profile), "")
     config = next((config for name, config in PROFILES.items() if name == profile), None)
     due = len(staying) < len(ring.members) < min(2 * len(staying), _FORECAST_MEMBERS_MAX + 1)
-    if not due or config is None or profile == "lesson" or ring.led or state.judged.parted:
+    if (
+        not due
+        or config is None
+        or profile == "lesson"
+        or ring.led
+        or state.membership.network_groups
+    ):
         return {}
     return build_ring(staying, ring.partitions, ring.replicas, config.ring.load_slack).load()
 
@@ -194,8 +200,8 @@ def _selected(scene: Scene, state: RingState) -> list[Note]:
     node = scene.view.nodes.get(scene.selected) if scene.selected else None
     if node is None or node.name not in state.states:
         return []
-    text = f"{node.name} is {state.states[node.name].said}"
-    if state.states[node.name].well and watched(scene.view, node.name):
+    text = f"{node.name} is {state.states[node.name].label}"
+    if state.states[node.name].healthy and watched(scene.view, node.name):
         text += f" and stores {counted(node.keys, 'key')}" if reports(scene.view, "keys") else ""
     return [(f"{text}.", "muted")]
 

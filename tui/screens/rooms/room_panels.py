@@ -25,7 +25,7 @@ from tui.status.health.rooms import (
 from tui.status.state.agreement import agreement
 from tui.view.format import counted, duration, joined, latency, listed, size
 from tui.view.memo import Memo
-from tui.view.rooms import RoomPlace, RoomsRecovery, RoomView
+from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 HANDOFFS_US: Final = 60_000_000
 """Microseconds for which a completed handoff counts towards the statistics."""
@@ -64,22 +64,24 @@ def _event_lines(scene: Scene, facts: Sequence[Fact], box: Box) -> list[StyledTe
 
 
 def _duplicates(scene: Scene) -> set[str]:
-    return {room.name for room in check_rooms(scene.view, scene.now).twice}
+    return {room.name for room in check_rooms(scene.view, scene.now).duplicated}
 
 
-def _state(scene: Scene, place: RoomPlace, *, node_up: bool, duplicate: bool) -> tuple[str, str]:
+def _state(
+    scene: Scene, instance: RoomInstance, *, node_up: bool, duplicate: bool
+) -> tuple[str, str]:
     glyphs = SETS[scene.glyphs]
     if not node_up:
         return f"{glyphs.silent} node down", "bad"
-    if duplicate and place.state == "serving":
+    if duplicate and instance.state == "serving":
         return "2 duplicate", "bad"
-    if place.outrun:
+    if instance.outrun:
         return f"{glyphs.left} superseded", "warn"
-    if place.state == "serving":
+    if instance.state == "serving":
         return f"{glyphs.alive} running", "good"
-    if place.state == "failed":
+    if instance.state == "failed":
         return f"{glyphs.dead} failed", "bad"
-    if place.state == "moving":
+    if instance.state == "moving":
         return f"{glyphs.here} moving", "accent"
     return f"{glyphs.joining} starting", "warn"
 
@@ -92,13 +94,15 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     view, by_name = scene.view, scene.view.rooms.by_name
 
     def node_of(room: RoomView) -> str:
-        return room.places[0].node if room.places else ""
+        return room.instances[0].node if room.instances else ""
 
     def matching() -> list[RoomView]:
         kept = (
             r for r in by_name.values() if matches_filter(scene.filter, f"{node_of(r)} {r.name}")
         )
-        return sorted(kept, key=lambda room: (len(node_of(room)), node_of(room), room.spot))
+        return sorted(
+            kept, key=lambda room: (len(node_of(room)), node_of(room), room.ring_position)
+        )
 
     rooms = _SORTED_ROOMS.get(by_name, scene.filter, matching)
     rows = max(0, box.height - 3)
@@ -129,11 +133,11 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text(inner.x - 1, y, marker, "selection", bg=bg, bold=True)
         frame.hit(inner.x, y, inner.width, 1, ROOM + room.name)
         frame.text(inner.x, y, fit(room.name, node_x - inner.x - 1), "title", bg=bg, bold=bool(bg))
-        running = [place for place in room.places if is_instance_running(view, place, up)]
-        if not room.places:
+        running = [place for place in room.instances if is_instance_running(view, place, up)]
+        if not room.instances:
             frame.text(state_x, y, f"{SETS[scene.glyphs].silent} no node", "bad", bg=bg)
             continue
-        place = (running or room.places)[0]
+        place = (running or room.instances)[0]
         text, role = _state(scene, place, node_up=bool(running), duplicate=room.name in duplicates)
         frame.text(node_x, y, fit(place.node, 6), bg=bg)
         frame.text(state_x, y, text, role, bg=bg)
@@ -174,13 +178,13 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
             (" (outdated)" if place.outrun else "", "warn"),
             (f"  {size(place.bytes)}" if place.bytes else "", "muted"),
         ]
-        for place in room.places
+        for place in room.instances
     ]
     if not lines:
         period = f"has run this room for {duration(now - room.since)}"
         lines.append([(f"No node {period if room.since else 'runs this room'}.", "bad")])
     if (home := home_of(view, room.name, now)) is not None:
-        at_home = any(place.node == home.node for place in room.places)
+        at_home = any(place.node == home.node for place in room.instances)
         lines.append([
             ("home ", "muted"),
             (home.node, "title"),
@@ -229,7 +233,7 @@ def _moves_in_progress(scene: Scene) -> StyledText:
 
 def _handoff_downtime(scene: Scene) -> StyledText:
     downtimes = sorted(
-        move.lost_us for move in scene.view.rooms.flights.values()
+        move.lost_us for move in scene.view.rooms.latest_moves.values()
         if move.kind == "handoff" and move.lost_us >= 0 and 0 <= scene.now - move.ended < HANDOFFS_US
     )  # fmt: skip
     if not downtimes:

@@ -54,14 +54,14 @@ class RoomDetail(Struct, frozen=True):
     names: bool
     cell: int
     """Number of columns per room."""
-    heap: int = 1
+    rooms_per_mark: int = 1
     """Number of rooms that share one mark."""
 
     @property
-    def said(self) -> str:
+    def caption(self) -> str:
         """The caption that explains the marks."""
-        if self.heap > 1:
-            return f"each mark is the worst of {self.heap} rooms"
+        if self.rooms_per_mark > 1:
+            return f"each mark is the worst of {self.rooms_per_mark} rooms"
         return "rooms in ring order" if self.names else "one mark per room, in ring order"
 
 
@@ -79,7 +79,7 @@ def room_detail(lanes: dict[NodeId, list[RoomCell]], width: int, rows: int) -> R
     heap = 1
     while most > width * rows * heap:
         heap += 1
-    return RoomDetail(names=False, cell=1, heap=heap)
+    return RoomDetail(names=False, cell=1, rooms_per_mark=heap)
 
 
 class RoomLane(Struct, frozen=True):
@@ -88,7 +88,7 @@ class RoomLane(Struct, frozen=True):
     rows: int
 
 
-def room_look(
+def room_style(
     scene: Scene, glyphs: Glyphs, cell: RoomCell, node: NodeId, detail: RoomDetail
 ) -> tuple[str, str]:
     """Return the symbol and the colour role with which a room is drawn."""
@@ -124,20 +124,20 @@ def paint_cells(
 ) -> None:
     glyphs = SETS[scene.glyphs]
     across = max(1, width // detail.cell)
-    shown = cells if detail.heap == 1 else _heaped(cells, detail.heap)
+    shown = cells if detail.rooms_per_mark == 1 else _merged_cells(cells, detail.rooms_per_mark)
     clicks = len(shown) <= CLICKS_MAX
     ground = GROUND if lane.node == scene.selected else ""
-    shape, role = room_look(scene, glyphs, RoomCell(0, "", "serving"), lane.node, detail)
+    shape, role = room_style(scene, glyphs, RoomCell(0, "", "serving"), lane.node, detail)
     plain = shape, ink_index(Ink(role, ground))
     for index, cell in enumerate(shown[: across * lane.rows]):
         cx, cy = x + index % across * detail.cell, lane.y + index // across
         if clicks and cell.mark != "left":
             frame.hit(cx, cy, max(1, detail.cell - 1), 1, ROOM + cell.room)
-        chosen = cell.room == scene.room and detail.heap == 1
+        chosen = cell.room == scene.room and detail.rooms_per_mark == 1
         if cell.mark == "serving" and not chosen and not detail.names:
             frame.put(cx, cy, *plain)
             continue
-        shape, role = room_look(scene, glyphs, cell, lane.node, detail)
+        shape, role = room_style(scene, glyphs, cell, lane.node, detail)
         background, strong = ground, cell.mark not in ("serving", "behind")
         if chosen:
             role, background, strong = "badge", "selection", True
@@ -150,17 +150,17 @@ def paint_cells(
         frame.text(cx, cy, shape, role, bg=background, bold=strong)
 
 
-def _heaped(cells: list[RoomCell], heap: int) -> list[RoomCell]:
-    """Merge each group of `heap` adjacent rooms into one symbol, which shows the worst state in the
+def _merged_cells(cells: list[RoomCell], rooms_per_mark: int) -> list[RoomCell]:
+    """Merge each group of `rooms_per_mark` adjacent rooms into one symbol, which shows the worst state in the
     group.
     """
     return [
-        min(cells[start : start + heap], key=lambda cell: _RANK[cell.mark])
-        for start in range(0, len(cells), heap)
+        min(cells[start : start + rooms_per_mark], key=lambda cell: _RANK[cell.mark])
+        for start in range(0, len(cells), rooms_per_mark)
     ]
 
 
-def paint_ways(frame: Frame, scene: Scene, placed: dict[NodeId, RoomLane], x: int) -> None:
+def paint_move_arrows(frame: Frame, scene: Scene, placed: dict[NodeId, RoomLane], x: int) -> None:
     """Draw the rooms that are moving between nodes. Each move is a line with an animated dot, from
     the source node's row to the destination node's row.
     """
@@ -259,12 +259,12 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     """Draw each node's rooms in a lane, and return the panel's height. With `shrink`, the panel
     omits unused rows.
     """
-    view, judged = scene.view, agreement(scene.view, scene.now)
-    every = lanes(view, scene.now, judged)
+    view, membership = scene.view, agreement(scene.view, scene.now)
+    every = lanes(view, scene.now, membership)
     matching = _filtered(scene, every)
     names = [
         name for name, cells in matching.items()
-        if cells or not (scene.filter or has_left(view.nodes[name], judged))
+        if cells or not (scene.filter or has_left(view.nodes[name], membership))
     ]  # fmt: skip
     inner, wide = box.inset(2, 1), box.width >= 100
     shown = visible_names(names, scene.selected, max(1, inner.height - 1))
@@ -284,7 +284,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     detail = room_detail({name: matching[name] for name in shown}, cells_width, rows)
     omitted = len(names) - len(shown)
     if shrink:
-        marks = -(-max(len(matching[name]) for name in shown) // detail.heap)
+        marks = -(-max(len(matching[name]) for name in shown) // detail.rooms_per_mark)
         needed = -(-marks // max(1, cells_width // detail.cell))
         rejecting = any(view.nodes[name].rooms.refused for name in shown)
         rows = min(rows, max(needed, 1 + rejecting))
@@ -294,7 +294,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     _paint_placement_border(frame, scene, box)
     x = inner.x + label_width
     frame.text(inner.x, inner.y, "node", "muted")
-    caption = first_fitting((filtered_out or detail.said,), cells_width + gutter)
+    caption = first_fitting((filtered_out or detail.caption,), cells_width + gutter)
     frame.text(x, inner.y, caption, "notice" if filtered_out else "muted")
     for heading, offset in (
         (("rooms", 21), ("mailbox", 12), ("requests/s", 0)) if wide else (("rooms", 0),)
@@ -311,11 +311,11 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
             )
         frame.hit(inner.x - 1, lane.y, inner.width + 2, rows, name)
         label = fit(labels.get(name, name), name_width).ljust(name_width)
-        _paint_node(frame, scene, lane, inner.x, label, judged, wide=wide)
+        _paint_node(frame, scene, lane, inner.x, label, membership, wide=wide)
         _paint_figures(frame, scene, lane, inner.right, every[name], wide=wide)
         paint_cells(frame, scene, lane, matching[name], x, cells_width, detail)
     if gutter:
-        paint_ways(frame, scene, placed, x + cells_width)
+        paint_move_arrows(frame, scene, placed, x + cells_width)
     if omitted:
         frame.text(x, inner.y + 1 + len(shown) * step, f"… {omitted} more nodes", "muted")
     return box.height
@@ -326,15 +326,15 @@ def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
     problems = [
         f"{len(rooms):,} {word}"
         for rooms, word in (
-            (check.twice, "duplicate"),
+            (check.duplicated, "duplicate"),
             (check.failed, "failed"),
             (check.waiting, "down"),
         )
         if rooms
     ]
-    if check.well:
+    if check.healthy:
         status, role = f"{glyphs.alive} all running", "good"
-    elif check.twice or check.failed:
+    elif check.duplicated or check.failed:
         status, role = f"{glyphs.dead} {', '.join(problems)}", "bad"
     else:
         status, role = f"{glyphs.suspect} {problems[0]}", "warn"
@@ -362,27 +362,36 @@ def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
     )
 
 
-def _filtered(scene: Scene, drawn: dict[NodeId, list[RoomCell]]) -> dict[NodeId, list[RoomCell]]:
+def _filtered(
+    scene: Scene, cells_by_node: dict[NodeId, list[RoomCell]]
+) -> dict[NodeId, list[RoomCell]]:
     """Return the rooms whose name or node matches the filter."""
     if not scene.filter:
-        return drawn
+        return cells_by_node
     return {
         name: [cell for cell in cells if matches_filter(scene.filter, f"{name} {cell.room}")]
-        for name, cells in drawn.items()
+        for name, cells in cells_by_node.items()
     }
 
 
 def _paint_node(
-    frame: Frame, scene: Scene, lane: RoomLane, x: int, label: str, judged: Agreement, *, wide: bool
+    frame: Frame,
+    scene: Scene,
+    lane: RoomLane,
+    x: int,
+    label: str,
+    membership: Agreement,
+    *,
+    wide: bool,
 ) -> None:
-    state = state_of(scene.view.nodes[lane.node], judged, scene.now)
+    state = state_of(scene.view.nodes[lane.node], membership, scene.now)
     bg = GROUND if lane.node == scene.selected else ""
     x = frame.text(x, lane.y, label, "title", bg=bg, bold=True) + 1
     x = frame.text(x, lane.y, state.glyph(scene.glyphs), state.role, bg=bg, bold=True) + 1
     if wide:
-        word = first_fitting((state.said, state.word), 9)
+        word = first_fitting((state.label, state.word), 9)
         frame.text(
-            x, lane.y, word, "muted" if state.well else state.role, bg=bg, bold=not state.well
+            x, lane.y, word, "muted" if state.healthy else state.role, bg=bg, bold=not state.healthy
         )
 
 

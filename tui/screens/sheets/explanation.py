@@ -60,7 +60,7 @@ def first_word(words: list[ExplainedWord]) -> ExplainedWord | None:
     return next((word for word in words if word.y), None)
 
 
-def found_again(words: list[ExplainedWord], before: ExplainedWord | None) -> ExplainedWord | None:
+def relocate_word(words: list[ExplainedWord], before: ExplainedWord | None) -> ExplainedWord | None:
     """Find a previously selected glossary term again after the screen has been redrawn. The term
     may have moved.
     """

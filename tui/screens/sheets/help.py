@@ -13,7 +13,7 @@ from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, Key, controls_simulation, format_keys, help_text
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
-from tui.screens.chrome.footer import plainly
+from tui.screens.chrome.footer import spell_keys
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
 from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
@@ -77,7 +77,7 @@ def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     below = frame.scroll_max - start
     legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
     if frame.scroll_max:
-        legend.append([(plainly("↑↓", scene), "accent"), (" scroll", "muted")])
+        legend.append([(spell_keys("↑↓", scene), "accent"), (" scroll", "muted")])
     if below:
         legend.append([(f"{counted(below, 'more line')} below", "notice")])
     frame.cover(0, area.bottom)
@@ -106,7 +106,7 @@ def _lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
             line
             for key in keys
             for line in labelled(
-                plainly(format_keys(key, screen), scene),
+                spell_keys(format_keys(key, screen), scene),
                 help_text(key, scene, screen),
                 _CAP,
                 width,

@@ -61,7 +61,7 @@ def paint_start(
     return frame
 
 
-def _paint_circle(frame: Frame, scene: Scene, box: Box, places: int) -> None:
+def _paint_circle(frame: Frame, scene: Scene, box: Box, node_count: int) -> None:
     dots = DotRaster(box.width, box.height)
     ink = ink_index(Ink("border"))
     cx, cy = box.width * DOTS_X / 2, box.height * DOTS_Y / 2
@@ -72,8 +72,8 @@ def _paint_circle(frame: Frame, scene: Scene, box: Box, places: int) -> None:
         dots.dot(cx + radius * cos(angle), cy + radius * sin(angle), ink)
     dots.onto(frame, box.x, box.y, scene.glyphs)
     nodes = list(scene.view.nodes.values())
-    for place in range(places):
-        angle = 2 * pi * place / places - pi / 2
+    for place in range(node_count):
+        angle = 2 * pi * place / node_count - pi / 2
         x = box.x + round((cx + radius * cos(angle)) / DOTS_X)
         y = box.y + int((cy + radius * 0.98 * sin(angle)) / DOTS_Y)
         label, role, bg = _label(scene, nodes[place] if place < len(nodes) else None)

@@ -85,15 +85,17 @@ def tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[TreeLine]:
     }
     lines: list[TreeLine] = []
 
-    def add_subtree(index: int, branch: str, under: str) -> None:
+    def add_subtree(index: int, branch: str, indent: str) -> None:
         process, children = processes[index], children_by_parent.get(index, [])
         lines.append(TreeLine(branch, process))
         more = max(0, process.children - len(children))
         for child in children:
             last = child == children[-1] and not more
-            add_subtree(child, under + (LAST if last else NEXT), under + (PAST if last else UNDER))
+            add_subtree(
+                child, indent + (LAST if last else NEXT), indent + (PAST if last else UNDER)
+            )
         if more:
-            lines.append(TreeLine(under + LAST, more=more))
+            lines.append(TreeLine(indent + LAST, more=more))
 
     for index in children_by_parent.get(TOP, []):
         add_subtree(index, "", "")

@@ -100,21 +100,21 @@ def locate_key(key: str, ring: RingTable | None) -> tuple[int, int, tuple[NodeId
     return key_hash(raw), partition, tuple(ring.members[i] for i in ring.owners[partition])
 
 
-def replica_summary(seen: Inspection, owners: tuple[NodeId, ...]) -> StatusLine:
+def replica_summary(inspection: Inspection, owners: tuple[NodeId, ...]) -> StatusLine:
     """Summarise the state of the key's replicas."""
-    if not seen.key:
+    if not inspection.key:
         return StatusLine("No key is selected yet.", "plain")
-    if seen.why_not:
-        return StatusLine(seen.why_not, "muted")
-    if not any(copy.at for copy in seen.copies):
-        if seen.copies:
+    if inspection.why_not:
+        return StatusLine(inspection.why_not, "muted")
+    if not any(copy.at for copy in inspection.copies):
+        if inspection.copies:
             return StatusLine("No node responded.", "warn")
         return StatusLine("Querying the nodes…", "plain")
     replicas: dict[CopyRelation, list[NodeId]] = defaultdict(list)
-    for copy in seen.copies:
+    for copy in inspection.copies:
         if copy.node in owners:
-            replicas[relation(copy, seen.copies)].append(copy.node)
-    if not joined_context(seen.copies):
+            replicas[relation(copy, inspection.copies)].append(copy.node)
+    if not joined_context(inspection.copies):
         if silent := replicas["unknown"]:
             text = f"No reachable node stores this key. It might exist, because {joined(silent)} did not respond."
             return StatusLine(text, "warn")
@@ -122,7 +122,7 @@ def replica_summary(seen: Inspection, owners: tuple[NodeId, ...]) -> StatusLine:
     newest = len(replicas["newest"])
     count = f"{newest} of {counted(len(owners), 'replica')}"
     parts = [f"{count} {'has' if newest == 1 else 'have'} the newest version."]
-    siblings = max((len(copy.held.siblings) for copy in seen.copies if copy.held), default=0)
+    siblings = max((len(copy.held.siblings) for copy in inspection.copies if copy.held), default=0)
     if siblings > 1:
         parts.append(f"Concurrent writes left {siblings} siblings.")
     problems = (
@@ -194,8 +194,8 @@ class UsedKey(NamedTuple):
     at: int
 
 
-def used_keys(trace: Trace, most: int) -> dict[str, UsedKey]:
-    """Return up to `most` recently used keys, newest first. Keys that the trace truncated are
+def used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
+    """Return up to `limit` recently used keys, newest first. Keys that the trace truncated are
     omitted.
     """
     keys: dict[str, UsedKey] = {}
@@ -205,7 +205,7 @@ def used_keys(trace: Trace, most: int) -> dict[str, UsedKey]:
                 keys.setdefault(key, UsedKey(key, kind != "get", fact.node, fact.at))
             case _:
                 pass
-        if len(keys) >= most:
+        if len(keys) >= limit:
             break
     return keys
 

@@ -86,9 +86,9 @@ def changes(view: ClusterView, now: int) -> list[Change]:
     return recent
 
 
-def span_of(found: list[Change], now: int) -> int:
+def span_of(changes: list[Change], now: int) -> int:
     """Return the length of the time axis that fits all the given changes, in microseconds."""
-    oldest = now - found[0].began if found else 0
+    oldest = now - changes[0].began if changes else 0
     return next((span for span in SPANS_US if oldest < span * 19 // 20), SPAN_US_MAX)
 
 
@@ -102,7 +102,7 @@ def changes_edge(now: int, span_us: int, columns: int) -> int:
     return (now // slot + 1) * slot
 
 
-def slots(found: list[Change], end: int, span_us: int, columns: int) -> list[list[float | None]]:
+def slots(changes: list[Change], end: int, span_us: int, columns: int) -> list[list[float | None]]:
     """Return chart data for how many seconds each membership change took to reach all nodes.
 
     The first series has the completed changes, and the second has those that are still spreading.
@@ -110,7 +110,7 @@ def slots(found: list[Change], end: int, span_us: int, columns: int) -> list[lis
     """
     completed: list[float | None] = [None] * columns
     spreading: list[float | None] = [None] * columns
-    for change in found:
+    for change in changes:
         column = columns - 1 - (end - change.began) * columns // span_us
         row = spreading if change.open else completed
         if 0 <= column < columns:
@@ -118,16 +118,16 @@ def slots(found: list[Change], end: int, span_us: int, columns: int) -> list[lis
     return [completed, spreading]
 
 
-def changes_text(found: list[Change], *, median: bool = True) -> str:
+def changes_text(changes: list[Change], *, median: bool = True) -> str:
     """Summarize how long membership changes took to spread."""
-    if not found:
+    if not changes:
         return ""
-    times = sorted(change.took_us for change in found)
-    worst = max(found, key=lambda change: change.took_us)
+    times = sorted(change.took_us for change in changes)
+    worst = max(changes, key=lambda change: change.took_us)
     if worst.open:
         description = f": {worst.text}" if worst.text else ""
         return f"still spreading after {duration(worst.took_us)}{description}"
-    summary = f"{counted(len(found), 'change')}, worst {duration(worst.took_us)}"
+    summary = f"{counted(len(changes), 'change')}, worst {duration(worst.took_us)}"
     description = f" ({worst.text})" if worst.text else ""
     return f"{summary}{description}" + f", median {duration(times[len(times) // 2])}" * median
 
@@ -242,13 +242,13 @@ class Curve(Struct, frozen=True):
         return next((v for v in reversed(self.values[-3:]) if v is not None), None)
 
 
-def axis_end(now: int, columns: int, place: int = 0) -> int:
+def axis_end(now: int, columns: int, plot_index: int = 0) -> int:
     """Return the time at the right edge of a plot, which is the end of the last complete time slot.
 
-    `place` is the plot's position on the screen. It staggers the times at which the plots scroll.
+    `plot_index` is the plot's position on the screen. It staggers the times at which the plots scroll.
     """
     slot = _slot_width_us(columns)
-    return (now - LATE_US - place * PLOT_STAGGER_US) // slot * slot
+    return (now - LATE_US - plot_index * PLOT_STAGGER_US) // slot * slot
 
 
 def _slot_width_us(columns: int) -> int:
@@ -264,13 +264,13 @@ _CURVES: Final = Memo[list[Curve]](64)
 
 
 def latencies(
-    view: ClusterView, now: int, columns: int, what: RequestKind, place: int = 0
+    view: ClusterView, now: int, columns: int, kind: RequestKind, plot_index: int = 0
 ) -> list[Curve]:
     """Return the cluster-wide latency percentiles in milliseconds. Slots without requests are gaps."""
-    span = (axis_end(now, columns, place), columns, _slot_width_us(columns))
-    aggregate = _put_histogram if what == "put" else _get_histogram
-    rows = [in_slots(n.samples, span, what, aggregate) for n in view.nodes.values() if n.samples]
-    return _CURVES.of(rows, what, lambda: _percentiles(rows, columns))
+    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
+    aggregate = _put_histogram if kind == "put" else _get_histogram
+    rows = [in_slots(n.samples, span, kind, aggregate) for n in view.nodes.values() if n.samples]
+    return _CURVES.of(rows, kind, lambda: _percentiles(rows, columns))
 
 
 def _percentiles(rows: list[Sequence[DurationBuckets | None]], columns: int) -> list[Curve]:
@@ -315,13 +315,13 @@ OperationRates = tuple[float, float]
 """Successful and failed operations per second."""
 
 
-def throughput(view: ClusterView, now: int, columns: int, place: int = 0) -> list[Curve]:
+def throughput(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
     """Return the curves of successful and failed operations per second.
 
     The rates come from the built-in workload if one is running, and otherwise from the nodes that
     handled the requests.
     """
-    span = (axis_end(now, columns, place), columns, _slot_width_us(columns))
+    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
     load = view.load
     if load is not None and load.interval_us:
         scale = 1e6 / load.interval_us
@@ -376,11 +376,11 @@ def traffic_unit(view: ClusterView) -> TrafficUnit:
     return "bytes" if weights else "messages"
 
 
-def traffic(view: ClusterView, now: int, columns: int, place: int = 0) -> list[Curve]:
+def traffic(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
     """Return the cluster's bytes or messages per second for each message family, omitting families
     without traffic.
     """
-    span = (axis_end(now, columns, place), columns, _slot_width_us(columns))
+    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
     unit = traffic_unit(view)
     aggregate = _mean_byte_rates if unit == "bytes" else _mean_message_rates
     rows = [in_slots(n.samples, span, unit, aggregate) for n in view.nodes.values() if n.samples]
@@ -434,12 +434,12 @@ HINTS: Final = Gauge("total", attrgetter("hints"))
 
 
 def gauge_curves(
-    view: ClusterView, now: int, columns: int, gauge: Gauge, place: int = 0
+    view: ClusterView, now: int, columns: int, gauge: Gauge, plot_index: int = 0
 ) -> list[Curve]:
     """Return the plot line of a per-node metric, combined across nodes. The list is empty if every
     node reported only zero.
     """
-    span = (axis_end(now, columns, place), columns, _slot_width_us(columns))
+    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
 
     def mean(slot: Sequence[Sample]) -> float:
         return sum(map(gauge.value, slot)) / len(slot)
@@ -456,11 +456,11 @@ def gauge_curves(
     return _CURVES.of(rows, gauge, combined)
 
 
-def node_counts(view: ClusterView, now: int, columns: int, place: int = 0) -> list[Curve]:
+def node_counts(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
     """Return two plot lines: the number of reporting nodes, and the number of nodes whose member
     list is out of date.
     """
-    span = (axis_end(now, columns, place), columns, _slot_width_us(columns))
+    span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
 
     def counts(slot: Sequence[ClusterSample]) -> Sequence[float]:
         return min(len(m.behind) for m in slot), max(

@@ -115,9 +115,9 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
     80-column screen.
     """
     node = view.nodes[name]
-    judged = agreement(view, now)
-    state = state_of(node, judged, now)
-    tone: Tone = "good" if state.well else "bad" if state.word in ("dead", "gone") else "warn"
+    membership = agreement(view, now)
+    state = state_of(node, membership, now)
+    tone: Tone = "good" if state.healthy else "bad" if state.word in ("dead", "gone") else "warn"
     if state.word == "refusing":
         tone, parts = (
             "bad",
@@ -126,12 +126,12 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
                 *_activity_clauses(node, now),
             ],
         )
-    elif not is_live(node, now) or not state.well:
-        parts = _absence_clauses(view, node, judged, now)
+    elif not is_live(node, now) or not state.healthy:
+        parts = _absence_clauses(view, node, membership, now)
     else:
         parts = _activity_clauses(node, now)
         if not parts:
-            parts = _healthy_clauses(view, node, judged, now)
+            parts = _healthy_clauses(view, node, membership, now)
         elif node.hints or node.filling or node.drain is not None:
             tone = "warn"
     short = f"{name} {_join_clauses(parts[:2])}"
@@ -143,20 +143,22 @@ def _join_clauses(parts: list[str]) -> str:
     return " and ".join(filter(None, (", ".join(parts[:-1]), parts[-1])))
 
 
-def _absence_clauses(view: ClusterView, node: NodeView, judged: Agreement, now: int) -> list[str]:
-    state = state_of(node, judged, now)
+def _absence_clauses(
+    view: ClusterView, node: NodeView, membership: Agreement, now: int
+) -> list[str]:
+    state = state_of(node, membership, now)
     if node.reported_at and not is_live(node, now):
         parts = [f"has not reported for {duration(now - node.reported_at)}"]
     elif node.silent_at and not node.reported_at:
         parts = ["has not responded to any poll"]
     else:
         parts = ["is running but isolated" if state.cut_off else "is not confirmed alive"]
-    if state.said_by and state.word != "alive":
+    if state.agreeing and state.word != "alive":
         verb = "was" if state.word == "removed" else "is"
         parts.append(
-            f"{verb} {state.word} according to {state.said_by} of {judged.subjects[node.name].observers} peers"
+            f"{verb} {state.word} according to {state.agreeing} of {membership.subjects[node.name].observers} peers"
         )
-    waiting = hints_stored_for(view, node.name, judged)
+    waiting = hints_stored_for(view, node.name, membership)
     if waiting:
         parts.append(
             f"has {counted(sum(waiting.values()), 'hint')} waiting on {listed(list(waiting))}"
@@ -188,8 +190,10 @@ def _activity_clauses(node: NodeView, now: int) -> list[str]:
     return parts
 
 
-def _healthy_clauses(view: ClusterView, node: NodeView, judged: Agreement, now: int) -> list[str]:
-    alive, peers = seen_alive_by(view, judged, node.name)
+def _healthy_clauses(
+    view: ClusterView, node: NodeView, membership: Agreement, now: int
+) -> list[str]:
+    alive, peers = seen_alive_by(view, membership, node.name)
     if peers:
         parts = [f"is alive according to {alive} of {counted(peers, 'reporting peer')}"]
     else:
@@ -207,11 +211,11 @@ def _healthy_clauses(view: ClusterView, node: NodeView, judged: Agreement, now: 
     return parts
 
 
-def hints_stored_for(view: ClusterView, name: NodeId, judged: Agreement) -> dict[NodeId, int]:
+def hints_stored_for(view: ClusterView, name: NodeId, membership: Agreement) -> dict[NodeId, int]:
     """Return the number of hints that each reporting node stores for this node."""
     return {
         other: depth.count
-        for other in judged.observers
+        for other in membership.observers
         for depth in view.nodes[other].hints
         if depth.target == name and depth.count
     }
@@ -225,7 +229,7 @@ NAMED: Final = 8
 
 def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
     """Return the number of rooms on a node, and the names of the first few."""
-    count = view.rooms.held.get(name, 0)
+    count = view.rooms.instance_counts.get(name, 0)
     if not count:
         return 0, ()
 
@@ -233,7 +237,7 @@ def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
         room_names = (
             room.name
             for room in view.rooms.by_name.values()
-            if any(place.node == name for place in room.places)
+            if any(place.node == name for place in room.instances)
         )
         return tuple(islice(room_names, NAMED))
 

@@ -15,7 +15,7 @@ from tui.status.health.rooms import is_instance_running, room_host_liveness
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import common_ring, serves
 from tui.view.model import ClusterView
-from tui.view.rooms import RoomMove, RoomPlace, RoomView
+from tui.view.rooms import RoomInstance, RoomMove, RoomView
 
 LINGER_US: Final = 1_200_000
 """Microseconds for which a room that has just moved is marked in its old and new lanes."""
@@ -34,42 +34,42 @@ RoomMark = Literal[
 class RoomCell(NamedTuple):
     """A room as it is displayed in one node's list of rooms."""
 
-    spot: int
+    ring_position: int
     room: str
     mark: RoomMark
     to: NodeId = NOBODY
     """The node to which the room is moving or has moved."""
 
 
-def lanes(view: ClusterView, now: int, judged: Agreement) -> dict[NodeId, list[RoomCell]]:
+def lanes(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, list[RoomCell]]:
     """Return the rooms to display for each node, sorted by their position on the hash ring. The
     nodes keep the order of the cluster view.
     """
-    alive = room_host_liveness(view, now, judged)
+    alive = room_host_liveness(view, now, membership)
     rooms = view.rooms
     cells_by_node: dict[NodeId, list[RoomCell]] = {name: [] for name in view.nodes}
     arrivals = _recent_arrivals(view, now)
     epochs = {name: view.nodes[name].epoch for name, counts in alive.items() if counts}
     for name, room in rooms.by_name.items():
-        if len(room.places) == 1:
-            place = room.places[0]
+        if len(room.instances) == 1:
+            place = room.instances[0]
             node = place.node
             steady = place.state == "serving" and name not in arrivals
             if steady and epochs.get(node, place.epoch + 1) <= place.epoch:
-                cells_by_node[node].append(RoomCell(room.spot, name, "serving"))
+                cells_by_node[node].append(RoomCell(room.ring_position, name, "serving"))
                 continue
             lane = cells_by_node.get(node)
             if lane is not None:
                 mark = _instance_mark(view, place, alive, arrivals, room.name)
-                lane.append(RoomCell(room.spot, room.name, mark, place.to))
-        elif room.places:
+                lane.append(RoomCell(room.ring_position, room.name, mark, place.to))
+        elif room.instances:
             _add_instance_cells(view, room, alive, cells_by_node, arrivals)
     for move in arrivals.values():
         lane = cells_by_node.get(move.source)
         room = rooms.by_name.get(move.room)
-        if lane is None or room is None or any(p.node == move.source for p in room.places):
+        if lane is None or room is None or any(p.node == move.source for p in room.instances):
             continue
-        lane.append(RoomCell(move.spot, move.room, "left", move.to))
+        lane.append(RoomCell(move.ring_position, move.room, "left", move.to))
     for lane in cells_by_node.values():
         lane.sort()
     return cells_by_node
@@ -81,7 +81,7 @@ def moving_now(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[
     The moves are grouped by (source node, destination node), and the oldest group comes first.
     """
     routes: dict[tuple[NodeId, NodeId], list[RoomMove]] = {}
-    for move in view.rooms.flights.values():
+    for move in view.rooms.latest_moves.values():
         started = move.began <= now and not move.stayed
         if started and (not move.ended or now - move.ended < LINGER_US):
             routes.setdefault((move.source, move.to), []).append(move)
@@ -92,25 +92,25 @@ def _recent_arrivals(view: ClusterView, now: int) -> dict[str, RoomMove]:
     """Return the moves that completed within the last `LINGER_US`, by room name."""
     return {
         move.room: move
-        for move in view.rooms.flights.values()
+        for move in view.rooms.latest_moves.values()
         if move.ended and not move.stayed and 0 <= now - move.ended < LINGER_US
     }
 
 
 def _instance_mark(
     view: ClusterView,
-    place: RoomPlace,
+    instance: RoomInstance,
     alive: dict[NodeId, bool],
     arrivals: dict[str, RoomMove],
     room: str,
 ) -> RoomMark:
     """Return the display state of a room instance, ignoring any other instances of the room."""
-    if not is_instance_running(view, place, alive):
-        return "failed" if place.state == "failed" else "orphan"
-    if place.state != "serving":
-        return place.state
+    if not is_instance_running(view, instance, alive):
+        return "failed" if instance.state == "failed" else "orphan"
+    if instance.state != "serving":
+        return instance.state
     landed = arrivals.get(room)
-    return "arrived" if landed is not None and landed.to == place.node else "serving"
+    return "arrived" if landed is not None and landed.to == instance.node else "serving"
 
 
 def _add_instance_cells(
@@ -121,9 +121,11 @@ def _add_instance_cells(
     arrivals: dict[str, RoomMove],
 ) -> None:
     served = [
-        p.node for p in room.places if p.state == "serving" and is_instance_running(view, p, alive)
+        p.node
+        for p in room.instances
+        if p.state == "serving" and is_instance_running(view, p, alive)
     ]
-    for place in room.places:
+    for place in room.instances:
         lane = cells_by_node.get(place.node)
         if lane is None:
             continue
@@ -134,7 +136,7 @@ def _add_instance_cells(
             mark = "left"
         elif mark in ("serving", "arrived") and len(served) > 1:
             mark = "twin"
-        lane.append(RoomCell(room.spot, room.name, mark, place.to))
+        lane.append(RoomCell(room.ring_position, room.name, mark, place.to))
 
 
 def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step: int) -> str:
@@ -173,7 +175,7 @@ def home_of(view: ClusterView, room: str, now: int) -> Home | None:
     if ring is None:
         return None
     partition = partition_of(room_key(room), ring.partitions)
-    judged = agreement(view, now)
+    membership = agreement(view, now)
     owners = [ring.members[index] for index in ring.owners[partition]]
-    available = [n for n in owners if n in view.nodes and serves(view.nodes[n], judged)]
+    available = [n for n in owners if n in view.nodes and serves(view.nodes[n], membership)]
     return Home(partition, ring.partitions, (available or owners)[0])

@@ -41,11 +41,11 @@ def comparable_incidents(incidents: Sequence[Incident], incident: Incident) -> l
     return sorted(same, key=lambda i: i.began)[-RUNS_MAX:]
 
 
-def stage_durations(runs: Sequence[Incident]) -> dict[StageName, StageDurations]:
+def stage_durations(incidents: Sequence[Incident]) -> dict[StageName, StageDurations]:
     """Return duration statistics for each stage that completed in the given incidents."""
     statistics: dict[StageName, StageDurations] = {}
     for name in STAGES:
-        stages = [run.stage(name) for run in runs]
+        stages = [run.stage(name) for run in incidents]
         times = sorted(
             stage.ended - stage.began
             for stage in stages

@@ -52,7 +52,7 @@ _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(
 
 
 def run_checks(
-    view: ClusterView, judged: Agreement, now: int, *, requests_fail: bool
+    view: ClusterView, membership: Agreement, now: int, *, requests_fail: bool
 ) -> list[Finding]:
     """Run all health checks and return the alarms, most severe first.
 
@@ -61,20 +61,21 @@ def run_checks(
     """
     reported = [finding for finding in view.troubles if finding.alarm]
     own = _data_loss_alarms(view, now)
-    if not judged.observers:
+    if not membership.observers:
         return [*reported, *own, *([] if is_uninspected(view) else [_no_reports_alarm(view)])]
-    own += check_network(view, judged)
+    own += check_network(view, membership)
     own += present(
-        check_key_availability(view, judged, now) or check_failing_operations(view, judged, now),
+        check_key_availability(view, membership, now)
+        or check_failing_operations(view, membership, now),
         _range_alarm(view, now),
-        _no_master_alarm(view, judged, now),
-        _split_alarm(view, judged, now) or _unconnected_alarm(view, judged),
+        _no_master_alarm(view, membership, now),
+        _split_alarm(view, membership, now) or _unconnected_alarm(view, membership),
         *(
             _member_state_alarm(view, now, state, names)
             for state, names in unhealthy_members(view, now).items()
         ),
-        _failing_api_alarm(view, judged),
-        _disagreement_alarm(view, judged),
+        _failing_api_alarm(view, membership),
+        _disagreement_alarm(view, membership),
     )
     only_risks = all(
         finding.subcode in _RISKS and finding.code != "writes-refused" for finding in own
@@ -85,7 +86,7 @@ def run_checks(
         and all(upgrade(finding).clients_served for finding in reported)
     ):
         own = [replace(finding, clients_served=True) for finding in own]
-    own += [*check_room_code(view, judged), *check_voters(view, judged, now)]
+    own += [*check_room_code(view, membership), *check_voters(view, membership, now)]
     return sorted([*reported, *own], key=lambda finding: _RANK.get(finding.code, len(_RANK)))
 
 
@@ -119,19 +120,19 @@ def _range_alarm(view: ClusterView, now: int) -> Finding | None:
     return Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
 
 
-def _no_master_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def _no_master_alarm(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
     if architecture_of(view) == "masterless" or _has_agreed_master(view, now):
         return None
-    if explained := explain_missing_master(view, judged, now):
+    if explained := explain_missing_master(view, membership, now):
         return explained
     impact = "not all nodes follow one master"
     return Finding("no-master", impact, nodes=leaders(view, now), subcode="not-followed")
 
 
-def _unconnected_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
-    impact = unconnected_nodes_text(view, judged.observers)
+def _unconnected_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+    impact = unconnected_nodes_text(view, membership.observers)
     return (
-        Finding("unconnected", impact, nodes=judged.observers, subcode="no-peers")
+        Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
         if impact
         else None
     )
@@ -147,8 +148,8 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     return Finding(code, impact, nodes=tuple(names), subcode=state)
 
 
-def _failing_api_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
-    names = nodes_with_failing_api(view, judged)
+def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+    names = nodes_with_failing_api(view, membership)
     if not names:
         return None
     impact, cause = _api_failure(view, names, len(names))
@@ -156,10 +157,10 @@ def _failing_api_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
     return restate(alarm, failing_apis_text(view, names), _api_failure(view, names)[0])
 
 
-def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
+def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
     unlinked = any(finding.code == "links-missing" for finding in view.troubles)
-    if not judged.all and not judged.sides and not unlinked:
-        dissenters = tuple(name for name, disputed in judged.differing.items() if disputed)
+    if not membership.all and not membership.sides and not unlinked:
+        dissenters = tuple(name for name, disputed in membership.differing.items() if disputed)
         subject = f"{joined(dissenters, len(dissenters))} {'disagrees' if len(dissenters) == 1 else 'disagree'}"
         return Finding(
             "views-differ",
@@ -167,9 +168,9 @@ def _disagreement_alarm(view: ClusterView, judged: Agreement) -> Finding | None:
             nodes=dissenters,
             subcode="members-differ",
         )
-    if len(rings(view, judged)) > 1 and not nodes_with_different_table(view, judged):
+    if len(rings(view, membership)) > 1 and not nodes_with_different_table(view, membership):
         return Finding(
-            "views-differ", f"{len(rings(view, judged))} {RINGS}", subcode="rings-differ"
+            "views-differ", f"{len(rings(view, membership))} {RINGS}", subcode="rings-differ"
         )
     return None
 
@@ -186,20 +187,20 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     return tuple(sorted(new, key=natural_order))
 
 
-def empty_disks_text(names: tuple[NodeId, ...], most: int = 5) -> str:
+def empty_disks_text(names: tuple[NodeId, ...], limit: int = 5) -> str:
     """Describe nodes that lost their data at the same time, without a final period."""
-    return f"{joined(names, most)} restarted together with empty data directories"
+    return f"{joined(names, limit)} restarted together with empty data directories"
 
 
-def _split_alarm(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def _split_alarm(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
     """Return an alarm if the network is split.
 
     The alarm names the nodes outside the largest group. If the two largest groups have the same
     size, it names all groups.
     """
-    if secret := find_secret_mismatch(view, judged, now):
+    if secret := find_secret_mismatch(view, membership, now):
         return secret.alarm
-    sides = judged.sides
+    sides = membership.sides
     if not sides:
         return None
     if len(sides[0]) > len(sides[1]):
@@ -235,15 +236,15 @@ def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
     return live - len(refusing) < needed
 
 
-def disks_refuse(names: list[NodeId], most: int = 5) -> str:
+def disks_refuse(names: list[NodeId], limit: int = 5) -> str:
     """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
     of n1 and n2 reject".
 
-    If there are more than `most` nodes, they are counted instead of listed.
+    If there are more than `limit` nodes, they are counted instead of listed.
     """
     if len(names) == 1:
         return f"{names[0]}'s disk rejects"
-    return f"the disks of {joined(names, most)} reject"
+    return f"the disks of {joined(names, limit)} reject"
 
 
 def member_state_text(state: str, names: list[NodeId]) -> str:
@@ -258,15 +259,15 @@ def member_state_text(state: str, names: list[NodeId]) -> str:
 
 def unhealthy_members(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
-    judged = agreement(view, now)
+    membership = agreement(view, now)
     by_state: dict[str, list[NodeId]] = {}
     already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
-    already_reported.update(nodes_with_failing_api(view, judged))
+    already_reported.update(nodes_with_failing_api(view, membership))
     # These nodes respond to polls, and only a connection between them is missing.
     unlinked = {name for t in view.troubles if t.code == "links-missing" for name in t.nodes}
     already_reported.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
     for name, node in view.nodes.items():
-        state = state_of(node, judged, now)
+        state = state_of(node, membership, now)
         if state.word in UNHEALTHY_STATES and not (
             state.word in ("silent", "dead") and name in already_reported
         ):
@@ -274,26 +275,26 @@ def unhealthy_members(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     return by_state
 
 
-def nodes_with_failing_api(view: ClusterView, judged: Agreement) -> list[NodeId]:
+def nodes_with_failing_api(view: ClusterView, membership: Agreement) -> list[NodeId]:
     """Return the masterless nodes that are alive but whose HTTP API is failing."""
     return [
         name
         for name, node in view.nodes.items()
         if node.window_fails
-        and judged.state(name) is MemberState.ALIVE
+        and membership.state(name) is MemberState.ALIVE
         and node.process not in ("gone", "paused")
     ]
 
 
-def failing_apis_text(view: ClusterView, names: list[NodeId], most: int = 5) -> str:
+def failing_apis_text(view: ClusterView, names: list[NodeId], limit: int = 5) -> str:
     """Describe nodes whose HTTP APIs fail, without a final period.
 
-    If there are more than `most` nodes, they are counted instead of listed.
+    If there are more than `limit` nodes, they are counted instead of listed.
     """
-    return ": ".join(_api_failure(view, names, most))
+    return ": ".join(_api_failure(view, names, limit))
 
 
-def _api_failure(view: ClusterView, names: list[NodeId], most: int = 5) -> tuple[str, str]:
+def _api_failure(view: ClusterView, names: list[NodeId], limit: int = 5) -> tuple[str, str]:
     """Return the impact and the cause of failing HTTP APIs."""
     failures = {view.nodes[name].window_fails for name in names}
     if len(names) == 1:
@@ -302,7 +303,7 @@ def _api_failure(view: ClusterView, names: list[NodeId], most: int = 5) -> tuple
             f"its HTTP API {api_failure_text(failures.pop())}",
         )
     symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
-    return f"{joined(names, most)} are not serving clients", f"their HTTP APIs {symptom}"
+    return f"{joined(names, limit)} are not serving clients", f"their HTTP APIs {symptom}"
 
 
 def api_failure_text(stored: str) -> str:
@@ -311,13 +312,13 @@ def api_failure_text(stored: str) -> str:
     return texts.get(stored, stored)
 
 
-def rings(view: ClusterView, judged: Agreement) -> set[str]:
+def rings(view: ClusterView, membership: Agreement) -> set[str]:
     """Return the digests of the rings that the live nodes use."""
-    tables = (view.nodes[name].ring for name in judged.observers)
+    tables = (view.nodes[name].ring for name in membership.observers)
     return {ring.digest for ring in tables if ring is not None}
 
 
-def nodes_with_different_table(view: ClusterView, judged: Agreement) -> list[NodeId]:
+def nodes_with_different_table(view: ClusterView, membership: Agreement) -> list[NodeId]:
     """Return the nodes whose table of partition masters differs from that of the majority.
 
     A difference alone raises no alarm, because nodes update their tables one at a time whenever a
@@ -326,7 +327,7 @@ def nodes_with_different_table(view: ClusterView, judged: Agreement) -> list[Nod
     majority_ring = common_ring(view.nodes, view.at)
     if majority_ring is None or not majority_ring.led:
         return []
-    node_rings = ((name, view.nodes[name].ring) for name in judged.observers)
+    node_rings = ((name, view.nodes[name].ring) for name in membership.observers)
     return [
         name
         for name, ring in node_rings
@@ -334,18 +335,18 @@ def nodes_with_different_table(view: ClusterView, judged: Agreement) -> list[Nod
     ]
 
 
-def check_key_availability(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def check_key_availability(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
     """Return an alarm if some keys are unavailable because too few nodes respond, or else None.
 
     In a masterless cluster, fallback nodes replace unavailable owners. A write therefore needs only
     a quorum of any nodes, and a read also needs one owner.
     """
-    nodes, counts = view.nodes, partitions_by_replica_count(view.nodes, judged, now)
+    nodes, counts = view.nodes, partitions_by_replica_count(view.nodes, membership, now)
     ring = common_ring(nodes, now)
-    if not judged.observers or all(nodes[name].ringless for name in judged.observers):
+    if not membership.observers or all(nodes[name].ringless for name in membership.observers):
         return None  # A cluster without a ring needs no owners.
-    reads = max(nodes[name].read_quorum for name in judged.observers)
-    writes = max(nodes[name].write_quorum for name in judged.observers)
+    reads = max(nodes[name].read_quorum for name in membership.observers)
+    writes = max(nodes[name].write_quorum for name in membership.observers)
     if ring is None or not counts:
         return replace(
             _too_few_owners_alarm("owners-unknown", "No node reports a ring"),
@@ -362,8 +363,8 @@ def check_key_availability(view: ClusterView, judged: Agreement, now: int) -> Fi
         verb = "has" if below_quorum == ring.partitions else "have"
         text = f"{share} {verb} too few replicas for a quorum"
         return _too_few_owners_alarm("below-quorum", text)
-    up = {name for name, node in nodes.items() if serves(node, judged)}
-    largest_group = max((len(up & {*side}) for side in judged.parted), default=len(up))
+    up = {name for name, node in nodes.items() if serves(node, membership)}
+    largest_group = max((len(up & {*side}) for side in membership.network_groups), default=len(up))
     if largest_group < max(reads, writes):
         both = largest_group < min(reads, writes)
         operation = "key" if both else "read" if reads > writes else "write"
@@ -371,7 +372,7 @@ def check_key_availability(view: ClusterView, judged: Agreement, now: int) -> Fi
         reachable = "1 is" if largest_group == 1 else f"{largest_group} are"
         cause = f"the quorum is {max(reads, writes)} nodes, and {reachable} reachable"
         return _too_few_owners_alarm(f"{operation}s-refused", text, cause)
-    copying = not judged.parted and any(nodes[name].filling_partitions for name in up)
+    copying = not membership.network_groups and any(nodes[name].filling_partitions for name in up)
     unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
     if not unreadable:
         return None
@@ -397,7 +398,7 @@ matches the period of `RecentOperations.failed_lately`.
 """
 
 
-def check_failing_operations(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def check_failing_operations(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
     """Return an alarm if many reads and writes fail on some nodes, or else None.
 
     No alarm is raised if a known problem already explains the failures: the cluster is split, too
@@ -407,14 +408,14 @@ def check_failing_operations(view: ClusterView, judged: Agreement, now: int) -> 
     refusing = [node.name for node in view.nodes.values() if refuses_writes(node, now)]
     if (
         not nodes
-        or judged.parted
-        or gone(view, judged)
+        or membership.network_groups
+        or gone(view, membership)
         or any(incident.ended > now - RECENT_FAILURE_US for incident in view.incidents)
         or any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
-        or find_secret_mismatch(view, judged, now) is not None
+        or find_secret_mismatch(view, membership, now) is not None
         or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))
         or (refusing and too_few_disks(view, now, refusing))
-        or check_key_availability(view, judged, now) is not None
+        or check_key_availability(view, membership, now) is not None
     ):
         return None
     share = sum(n.recent.failed for n in nodes) / sum(n.recent.tried for n in nodes)

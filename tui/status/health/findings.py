@@ -102,18 +102,20 @@ def assess(view: ClusterView, now: int) -> Assessment:
 
 
 def _assess(view: ClusterView, now: int) -> Assessment:
-    judged = agreement(view, now)
-    alarms = run_checks(view, judged, now, requests_fail=low_success_rate(view, now) is not None)
+    membership = agreement(view, now)
+    alarms = run_checks(
+        view, membership, now, requests_fail=low_success_rate(view, now) is not None
+    )
     case = VerdictContext(
         view,
         now,
-        judged,
-        partitions_by_replica_count(view.nodes, judged, now),
-        gone(view, judged),
+        membership,
+        partitions_by_replica_count(view.nodes, membership, now),
+        gone(view, membership),
         alarms,
     )
     situation = _add_reported(case, *describe_situation(case))
-    draft = _add_service(case, situation) if judged.observers else situation
+    draft = _add_service(case, situation) if membership.observers else situation
     tone, line, lead = _add_losses(case, _add_causes(case, draft))
     if view.lost and now - view.lost_at < LOST_US:
         events = counted(view.lost, "event")
@@ -150,11 +152,11 @@ def _without_replicas(line: list[Finding]) -> list[Finding]:
     return [finding for finding in line if finding.code not in REPLICA_CODES]
 
 
-def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Draft:
+def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _Draft:
     """Add an external system's findings to the status line: alarms at the start, and notices after
     the main message.
     """
-    reported = case.view.troubles
+    reported = context.view.troubles
     # The statement about silent nodes already covers nodes that are out of reach.
     notices = [
         t
@@ -166,17 +168,17 @@ def _add_reported(case: VerdictContext, tone: Tone, line: list[Finding]) -> _Dra
     line = [*first, *line[:1], *(t for t in notices if t not in first), *line[1:]]
     alarms = [finding for finding in reported if finding.alarm]
     if not alarms:
-        return _Draft(tone, line, int(architecture_of(case.view) != "masterless"))
-    if lacking_replicas(case) is None:
+        return _Draft(tone, line, int(architecture_of(context.view) != "masterless"))
+    if lacking_replicas(context) is None:
         line = _without_replicas(line)
     is_unknown = all(finding.code == "nobody-reports" for finding in alarms)
     return _Draft("warn" if is_unknown else "bad", [*alarms, *line], len(alarms))
 
 
-def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
+def _add_service(context: VerdictContext, draft: _Draft) -> _Draft:
     """Add the findings about unavailable rooms and rejected requests to the draft status line."""
-    view, now = case.view, case.now
-    own = [finding for finding in case.alarms if finding not in view.troubles]
+    view, now = context.view, context.now
+    own = [finding for finding in context.alarms if finding not in view.troubles]
     tone, before = with_rooms(view, now, draft.tone, draft.line)
     tone, line = add_refusals(view, now, tone, before, own)
     draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
@@ -186,19 +188,21 @@ def _add_service(case: VerdictContext, draft: _Draft) -> _Draft:
     if engine_info(view) is not None:
         is_explained = refused.subcode != "below-quorum"
     else:
-        is_starting = describe_startup(case) and not describe_absent(case)
-        is_explained = case.judged.parted or len(own) < len(case.alarms) or is_starting
+        is_starting = describe_startup(context) and not describe_absent(context)
+        is_explained = (
+            context.membership.network_groups or len(own) < len(context.alarms) or is_starting
+        )
     if is_explained:
         return draft
     return draft.preceded_by(refused, draft.lead + 1)
 
 
-def _add_causes(case: VerdictContext, draft: _Draft) -> _Draft:
+def _add_causes(context: VerdictContext, draft: _Draft) -> _Draft:
     """Add the alarms that identify a root cause to the draft status line.
 
     An alarm that doesn't affect clients yet is placed after any more severe problem.
     """
-    causes = [finding for finding in case.alarms if finding.subcode in CAUSES]
+    causes = [finding for finding in context.alarms if finding.subcode in CAUSES]
     if any(
         (finding.code, finding.subcode) == ("master-missing", "no-majority")
         for finding in draft.line
@@ -219,17 +223,17 @@ def _add_causes(case: VerdictContext, draft: _Draft) -> _Draft:
     return draft._replace(line=[*line[:1], *causes, *line[1:]])
 
 
-def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
+def _add_losses(context: VerdictContext, draft: _Draft) -> _Draft:
     """Put warnings about data loss at the start of the status line. They cover acknowledged writes
     that are lost or might be lost.
     """
-    view, load, lead = case.view, case.view.load, max(draft.lead, 1)
-    if lost := case.alarm("audit-failed"):
+    view, load, lead = context.view, context.view.load, max(draft.lead, 1)
+    if lost := context.alarm("audit-failed"):
         draft = _Draft("bad", [lost, *draft.line], lead)
     elif load is not None and load.unreadable > 0 and audit_was_early(view):
         share, age = (
             f"{load.unreadable:,} of {load.audited:,}",
-            duration(case.now - view.audited_at),
+            duration(context.now - view.audited_at),
         )
         early = statement(
             "audit-early",
@@ -238,33 +242,39 @@ def _add_losses(case: VerdictContext, draft: _Draft) -> _Draft:
             detail="before hinted handoff finished",
         )
         draft = _Draft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
-    if disks := case.alarm("new-disks"):
+    if disks := context.alarm("new-disks"):
         draft = draft.preceded_by(disks, lead)
     return draft
 
 
-def _extra_findings(case: VerdictContext) -> list[Finding]:
+def _extra_findings(context: VerdictContext) -> list[Finding]:
     """Return additional problems to list in the full health summary, so that the summary always
     explains the command's exit status.
     """
-    view, judged = case.view, case.judged
+    view, membership = context.view, context.membership
     extra = [t for t in view.troubles if t.alarm or t.code in _IMPORTANT_NOTICES]
-    if not judged.observers or view.sample is not None:
+    if not membership.observers or view.sample is not None:
         return extra
-    own = [finding for finding in case.alarms if finding not in view.troubles]
+    own = [finding for finding in context.alarms if finding not in view.troubles]
     extra += [
         finding for finding in own if finding.subcode in CAUSES and finding.subcode != "voters-down"
     ]
-    if judged.all:
-        extra += present(_other_tables(view, judged), case.alarm("rings-differ"))
-    extra += [*_remedies(view, judged), *_draining(view, judged), *_wrong_clocks(view, judged)]
-    if judged.all:
+    if membership.all:
+        extra += present(_other_tables(view, membership), context.alarm("rings-differ"))
+    extra += [
+        *_remedies(view, membership),
+        *_draining(view, membership),
+        *_wrong_clocks(view, membership),
+    ]
+    if membership.all:
         extra += [finding for finding in own if finding.code == "too-few-owners"]
     extra += _by_first_node(view, [finding for finding in own if finding.subcode in MEMBER_STATES])
-    accused = [name for name, accusers in judged.doubts.items() if accusers]
-    extra += present(case.alarm("http-fails"))
-    if accused and not judged.parted:  # The statement about a split already names its sides.
-        extra.append(statement("accusations", accusations(view, judged), nodes=accused))
+    accused = [name for name, accusers in membership.suspicions.items() if accusers]
+    extra += present(context.alarm("http-fails"))
+    if (
+        accused and not membership.network_groups
+    ):  # The statement about a split already names its sides.
+        extra.append(statement("accusations", accusations(view, membership), nodes=accused))
     return extra
 
 
@@ -272,18 +282,18 @@ def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
     return sorted(alarms, key=lambda finding: list(view.nodes).index(finding.nodes[0]))
 
 
-def _other_tables(view: ClusterView, judged: Agreement) -> Finding | None:
-    outdated = nodes_with_different_table(view, judged)
+def _other_tables(view: ClusterView, membership: Agreement) -> Finding | None:
+    outdated = nodes_with_different_table(view, membership)
     if not outdated or view.troubles:
         return None
     text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
     return statement("tables-differ", text, nodes=outdated)
 
 
-def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
+def _remedies(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return the steps that rejoin a split cluster or diverged databases."""
     engine = engine_info(view)
-    reconnect_steps = engine.mends if judged.sides and engine is not None else ()
+    reconnect_steps = engine.recovery_notes if membership.sides and engine is not None else ()
     steps = [
         statement("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
         for condition, action in reconnect_steps
@@ -294,12 +304,12 @@ def _remedies(view: ClusterView, judged: Agreement) -> list[Finding]:
     return steps
 
 
-def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
+def _draining(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return a notice for each node that is transferring its partitions to other nodes."""
     statements: list[Finding] = []
-    for name in judged.observers:
+    for name in membership.observers:
         drain = view.nodes[name].drain
-        if drain is None or drain.done or judged.state(name) is not MemberState.ALIVE:
+        if drain is None or drain.done or membership.state(name) is not MemberState.ALIVE:
             continue
         text = f"{name} {'is leaving' if drain.leaving else 'is being drained'}"
         subcode = "leaving" if drain.leaving else "staying"
@@ -310,11 +320,11 @@ def _draining(view: ClusterView, judged: Agreement) -> list[Finding]:
     return statements
 
 
-def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
+def _wrong_clocks(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return a warning for each node whose clock is skewed. If most nodes have the same offset,
     warn about the local clock instead.
     """
-    ahead = [view.nodes[name].clock_ahead_us for name in judged.observers]
+    ahead = [view.nodes[name].clock_ahead_us for name in membership.observers]
     median = sorted(ahead)[len(ahead) // 2] if ahead else 0
     wrong = [
         statement(
@@ -323,7 +333,7 @@ def _wrong_clocks(view: ClusterView, judged: Agreement) -> list[Finding]:
             subcode="node",
             nodes=[name],
         )
-        for name, offset in zip(judged.observers, ahead, strict=True)
+        for name, offset in zip(membership.observers, ahead, strict=True)
         if significant_offset(offset, median)
     ]
     if median:

@@ -46,7 +46,7 @@ their distinguishing parts.
 """
 
 
-def filling_clause(nodes: list[NodeView]) -> Finding:
+def transfer_statement(nodes: list[NodeView]) -> Finding:
     """Return a status message about running and cancelled partition transfers."""
     cancelled = {
         node.name: sum(row.state == "cancelled" for row in node.transfers.values())
@@ -89,7 +89,7 @@ def audit_was_early(view: ClusterView) -> bool:
 def incident_clauses(
     view: ClusterView,
     now: int,
-    judged: Agreement,
+    membership: Agreement,
     incident: Incident,
     gone: tuple[NodeId, ...] = (),
 ) -> tuple[Tone, list[Finding]]:
@@ -100,16 +100,16 @@ def incident_clauses(
     process has exited.
     """
     if is_gone_again(view, incident, gone):
-        return "bad", _describe_repeated_failure(view, now, judged, incident)
+        return "bad", _describe_repeated_failure(view, now, membership, incident)
     if incident.ended:
         return "good", _describe_finished_incident(view, now, incident, gone)
     if incident.stage("back").began:
-        return "warn", _describe_return(view, incident, judged)
+        return "warn", _describe_return(view, incident, membership)
     if incident.stage("rebuilt").began:
         return "warn", _describe_rebuild(view, now, incident, gone)
     if incident.stage("dead").began:
-        return "bad", _describe_death(view, now, incident, judged)
-    return "warn", _describe_suspicion(view, now, incident, judged)
+        return "bad", _describe_death(view, now, incident, membership)
+    return "warn", _describe_suspicion(view, now, incident, membership)
 
 
 def is_gone_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
@@ -125,11 +125,11 @@ def is_gone_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...
 
 
 def _describe_repeated_failure(
-    view: ClusterView, now: int, judged: Agreement, incident: Incident
+    view: ClusterView, now: int, membership: Agreement, incident: Incident
 ) -> list[Finding]:
     name, node = incident.subject, view.nodes.get(incident.subject)
     first = statement("node-gone-again", f"{name} is down again", nodes=[name])
-    peers = _peers(view, judged, name)
+    peers = _peers(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     if marked_dead:
         text = f"{len(marked_dead)} of {_count_peers(view, peers)} marked it dead"
@@ -220,10 +220,10 @@ def found_silent(view: ClusterView, incident: Incident) -> bool:
     )
 
 
-def accusations(view: ClusterView, judged: Agreement) -> str:
+def accusations(view: ClusterView, membership: Agreement) -> str:
     """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
-    for name, accusers in judged.doubts.items():
+    for name, accusers in membership.suspicions.items():
         dead = tuple(n for n in accusers if view.nodes[n].beliefs[name].state > MemberState.SUSPECT)
         for verb, group in (
             ("suspect", tuple(n for n in accusers if n not in dead)),
@@ -310,8 +310,8 @@ def _first_split_incident(
     return min(away or failed, key=lambda i: i.began, default=None)
 
 
-def _peers(view: ClusterView, judged: Agreement, name: NodeId) -> list[NodeId]:
-    return [n for n in judged.observers if n != name and name in view.nodes[n].beliefs]
+def _peers(view: ClusterView, membership: Agreement, name: NodeId) -> list[NodeId]:
+    return [n for n in membership.observers if n != name and name in view.nodes[n].beliefs]
 
 
 def _count_peers(view: ClusterView, peers: list[NodeId]) -> str:
@@ -319,10 +319,10 @@ def _count_peers(view: ClusterView, peers: list[NodeId]) -> str:
 
 
 def _peers_with_state(
-    view: ClusterView, peers: list[NodeId], name: NodeId, least: MemberState
+    view: ClusterView, peers: list[NodeId], name: NodeId, min_state: MemberState
 ) -> list[NodeId]:
     beliefs = {n: view.nodes[n].beliefs[name] for n in peers}
-    return [n for n, b in beliefs.items() if least <= b.state <= MemberState.REMOVED]
+    return [n for n, b in beliefs.items() if min_state <= b.state <= MemberState.REMOVED]
 
 
 def not_noticed_text(view: ClusterView) -> str:
@@ -334,10 +334,10 @@ def not_noticed_text(view: ClusterView) -> str:
 
 
 def _describe_suspicion(
-    view: ClusterView, now: int, incident: Incident, judged: Agreement
+    view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
     failure = failure_statement(view, now, incident)
-    peers = _peers(view, judged, incident.subject)
+    peers = _peers(view, membership, incident.subject)
     suspecting = _peers_with_state(view, peers, incident.subject, MemberState.SUSPECT)
     unaware = [n for n in peers if n not in suspecting]
     if (
@@ -374,10 +374,10 @@ def _unaware_text(names: list[NodeId]) -> str:
 
 
 def _describe_death(
-    view: ClusterView, now: int, incident: Incident, judged: Agreement
+    view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
     name = incident.subject
-    peers = _peers(view, judged, name)
+    peers = _peers(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     unaware = [n for n in peers if n not in marked_dead]
     failure = failure_statement(view, now, incident)
@@ -395,7 +395,7 @@ def _describe_death(
     if unaware:
         count = f"{len(marked_dead)} of {_count_peers(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
         # A node that is listed in `doubts` is running, but these peers cannot reach it.
-        subcode = "marked-dead" if name in judged.doubts else "dead-for-some"
+        subcode = "marked-dead" if name in membership.suspicions else "dead-for-some"
         return [failure, _detection(subcode, f"{count}; {_unaware_text(unaware)}", count, unaware)]
     declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
     cause = declared if peers else "no peer is left to confirm it"
@@ -412,7 +412,7 @@ def _describe_death(
             first,
             statement("node-replaced", f"{successor} took over its slots", nodes=[successor]),
         ]
-    hints = (hint for node in judged.observers for hint in view.nodes[node].hints)
+    hints = (hint for node in membership.observers for hint in view.nodes[node].hints)
     return present(first, hints_waiting(sum(h.count for h in hints if h.target == name), name))
 
 
@@ -469,7 +469,7 @@ def _describe_pending_stage(stage: IncidentStage) -> Finding:
     return _progress(stage, f"Waiting for {waiting}", f"Waiting for {waiting}")
 
 
-def _describe_return(view: ClusterView, incident: Incident, judged: Agreement) -> list[Finding]:
+def _describe_return(view: ClusterView, incident: Incident, membership: Agreement) -> list[Finding]:
     name = incident.subject
     back = incident.stage("back")
     node = view.nodes.get(name)
@@ -477,9 +477,9 @@ def _describe_return(view: ClusterView, incident: Incident, judged: Agreement) -
     suffix = ""
     if engine_info(view) is not None:
         suffix = " with a new process" if restarted else ""
-        suffix = (role(view, name) if name in judged.observers else "") or suffix
+        suffix = (role(view, name) if name in membership.observers else "") or suffix
     if not back.ended:
-        peers = _peers(view, judged, name)
+        peers = _peers(view, membership, name)
         epoch = node.epoch if node is not None and restarted else incident.epoch
         seeing = [
             n for n in peers
@@ -504,7 +504,7 @@ def _describe_return(view: ClusterView, incident: Incident, judged: Agreement) -
     if returned.open and returned.wait_code == "hints-delivered":
         hints_by_node = {
             n: depth.count
-            for n in judged.observers
+            for n in membership.observers
             for depth in view.nodes[n].hints
             if depth.target == name
         }

@@ -44,14 +44,14 @@ QUEUE_LONG: Final = 8
 class _Situation(NamedTuple):
     view: ClusterView
     now: int
-    judged: Agreement
+    membership: Agreement
     kind: ArchitectureName
     live: tuple[NodeId, ...]
     masters: tuple[NodeId, ...]
 
 
 def master_clauses(
-    view: ClusterView, now: int, judged: Agreement
+    view: ClusterView, now: int, membership: Agreement
 ) -> tuple[Tone, list[Finding]] | None:
     """Return the severity and the status messages about the cluster's masters.
 
@@ -60,13 +60,13 @@ def master_clauses(
     kind = architecture_of(view)
     if kind == "masterless":
         return None
-    situation = _Situation(view, now, judged, kind, judged.observers, leaders(view, now))
+    situation = _Situation(view, now, membership, kind, membership.observers, leaders(view, now))
     if len(situation.masters) > 1:
         return "bad", [_describe_several_masters(situation), _describe_followers(situation)]
     split = sides(view, now)
     discarded = _describe_discarded_writes(situation)
     has_fixed_master = kind in ("single", "primary")
-    if not situation.masters and not view.court.reigns and not has_fixed_master and not split:
+    if not situation.masters and not view.court.terms and not has_fixed_master and not split:
         not_elected = statement(
             "master-missing",
             f"{counted(len(situation.live), 'node is', 'nodes are')} alive, but no master is elected yet",
@@ -102,12 +102,14 @@ def master_clauses(
     return _describe_master_change(situation) or _describe_long_queue(situation)
 
 
-def master_agreement_statement(view: ClusterView, now: int, judged: Agreement) -> Finding | None:
+def master_agreement_statement(
+    view: ClusterView, now: int, membership: Agreement
+) -> Finding | None:
     """Return a message that says how many nodes follow the master.
 
     Return None unless there are several live nodes and exactly one master.
     """
-    live, masters = judged.observers, leaders(view, now)
+    live, masters = membership.observers, leaders(view, now)
     if len(masters) != 1 or len(live) == 1:
         return None
     master = masters[0]
@@ -126,12 +128,12 @@ def master_agreement_statement(view: ClusterView, now: int, judged: Agreement) -
     return statement("master-agreed", text, subcode="some", nodes=[master])
 
 
-def replica_layout_statement(view: ClusterView, now: int, judged: Agreement) -> Finding | None:
+def replica_layout_statement(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
     """Return a message that says where the data is stored, worded for the cluster's architecture."""
     ring = common_ring(view.nodes, now)
     if ring is None:
         return None
-    up = [m for m in ring.members if m in view.nodes and serves(view.nodes[m], judged)]
+    up = [m for m in ring.members if m in view.nodes and serves(view.nodes[m], membership)]
     n, k = len(ring.members), len(up)
     match architecture_of(view):
         case "masterless":
@@ -330,7 +332,7 @@ def _absence_reason(situation: _Situation, name: NodeId) -> str:
         return "is paused"
     if is_live(node, situation.now):
         return "stepped down"
-    state = situation.judged.state(name)
+    state = situation.membership.state(name)
     return "is dead" if state in (MemberState.DEAD, MemberState.REMOVED) else "is silent"
 
 

@@ -25,13 +25,13 @@ class _Path(NamedTuple):
     problem: PathProblem
 
 
-def check_network(view: ClusterView, judged: Agreement) -> list[Finding]:
+def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
     paths = [
         _Path(name, problem)
-        for name in judged.observers
+        for name in membership.observers
         for problem in view.nodes[name].path_problems
-        if not _has_other_explanation(view, judged, view.nodes[name], problem)
+        if not _has_other_explanation(view, membership, view.nodes[name], problem)
     ]
     tcp = [path for path in paths if path.problem.kind == "tcp-blocked"]
     exhausted = in_order(path.node for path in tcp if path.problem.error == "too-many-files")
@@ -50,7 +50,7 @@ def check_network(view: ClusterView, judged: Agreement) -> list[Finding]:
 
 
 def _has_other_explanation(
-    view: ClusterView, judged: Agreement, node: NodeView, problem: PathProblem
+    view: ClusterView, membership: Agreement, node: NodeView, problem: PathProblem
 ) -> bool:
     """Return whether a connectivity problem is explained by an injected fault or by the peer being
     down.
@@ -60,7 +60,7 @@ def _has_other_explanation(
         return True
     if node.faults or peer.faults:
         return True
-    state = judged.state(peer.name)
+    state = membership.state(peer.name)
     if problem.kind == "udp-blocked":  # Blocked UDP makes a running peer look dead.
         return state is MemberState.LEFT
     return state is not None and state >= MemberState.DEAD
@@ -70,14 +70,14 @@ def _endpoints(paths: list[_Path]) -> tuple[NodeId, ...]:
     return in_order(name for path in paths for name in (path.node, path.problem.peer))
 
 
-def _describe_paths(paths: list[_Path], most: int) -> str:
+def _describe_paths(paths: list[_Path], limit: int) -> str:
     """Describe where network problems occur. If all affected connections involve one node, the text
     names that node. Otherwise it lists all nodes involved.
     """
     ends = _endpoints(paths)
     shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]
     if len(shared) != 1:
-        return f"between {joined(ends, most)}"
+        return f"between {joined(ends, limit)}"
     peers = [name for name in ends if name not in shared]
     return f"between {shared[0]} and {len(peers)} peers"
 

@@ -30,11 +30,11 @@ def restart_blocker(view: ClusterView, now: int) -> str:
         return verdict(view, now).whole
     if traits_of(view.nodes).fixed_owners and (reason := _unfinished_recovery(view)):
         return reason
-    judged = agreement(view, now)
+    membership = agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":
-        awaited = awaited_founders(view, judged)
+        awaited = awaited_founders(view, membership)
         return f"{with_verb(awaited, 'has', 'have')} no vote yet." if awaited else ""
-    present = [n for n in view.nodes.values() if judged.state(n.name) is not MemberState.LEFT]
+    present = [n for n in view.nodes.values() if membership.state(n.name) is not MemberState.LEFT]
     if leaving := [n.name for n in present if n.drain is not None and not n.drain.done]:
         return f"{with_verb(leaving, 'is', 'are')} transferring partitions to other nodes."
     ring = common_ring(view.nodes, now)

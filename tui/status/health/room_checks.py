@@ -27,12 +27,14 @@ ERROR_MAX: Final = 200
 _Reports = dict[NodeId, RoomCode]
 
 
-def check_room_code(view: ClusterView, judged: Agreement) -> list[Finding]:
+def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Check the application code that defines rooms on each live node, and return an alarm for each
     problem, such as differing versions.
     """
     reports = {
-        name: code for name in judged.observers if (code := view.nodes[name].room_code) is not None
+        name: code
+        for name in membership.observers
+        if (code := view.nodes[name].room_code) is not None
     }
     if not reports:
         return []

@@ -20,30 +20,35 @@ from tui.status.text.event_log import recovery_times
 from tui.view.format import Tone, counted, duration, joined
 from tui.view.memo import Memo
 from tui.view.model import ClusterView, NodeView
-from tui.view.rooms import RoomPlace, RoomsRecovery, RoomView
+from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 
-def can_host_rooms(node: NodeView | None, now: int, judged: Agreement) -> bool:
+def can_host_rooms(node: NodeView | None, now: int, membership: Agreement) -> bool:
     """Return whether the rooms that a node last reported are presumed to be running.
 
     A node that is disconnected from the dashboard is presumed to run unless its peers suspect it.
     """
     if node is None or node.process in ("gone", "paused") or node.departed:
         return False
-    return is_live(node, now) or (not node.connected and serves(node, judged))
+    return is_live(node, now) or (not node.connected and serves(node, membership))
 
 
-def room_host_liveness(view: ClusterView, now: int, judged: Agreement) -> dict[NodeId, bool]:
+def room_host_liveness(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, bool]:
     """Return, for each node that hosts or has hosted a room, whether its rooms are presumed to be
     running.
     """
-    return {name: can_host_rooms(view.nodes.get(name), now, judged) for name in view.rooms.held}
+    return {
+        name: can_host_rooms(view.nodes.get(name), now, membership)
+        for name in view.rooms.instance_counts
+    }
 
 
-def is_instance_running(view: ClusterView, place: RoomPlace, alive: dict[NodeId, bool]) -> bool:
+def is_instance_running(
+    view: ClusterView, instance: RoomInstance, alive: dict[NodeId, bool]
+) -> bool:
     """Return whether a room instance belongs to the current process of a running node."""
-    node = view.nodes.get(place.node)
-    return alive.get(place.node, False) and node is not None and node.epoch <= place.epoch
+    node = view.nodes.get(instance.node)
+    return alive.get(instance.node, False) and node is not None and node.epoch <= instance.epoch
 
 
 WAITS_US: Final = 1_500_000
@@ -70,7 +75,7 @@ class RoomsCheck(Struct, frozen=True):
     total: int
     nodes: int
     """Number of nodes that run at least one room."""
-    twice: tuple[RoomView, ...] = ()
+    duplicated: tuple[RoomView, ...] = ()
     """Rooms that run on more than one live node."""
     failed: tuple[str, ...] = ()
     waiting: tuple[str, ...] = ()
@@ -79,9 +84,9 @@ class RoomsCheck(Struct, frozen=True):
     """Longest downtime among the `waiting` rooms, in microseconds."""
 
     @property
-    def well(self) -> bool:
+    def healthy(self) -> bool:
         """Whether every room runs exactly once."""
-        return not (self.twice or self.failed or self.waiting)
+        return not (self.duplicated or self.failed or self.waiting)
 
 
 _CHECK_CACHE: Final = Memo[RoomsCheck](8)
@@ -94,15 +99,19 @@ def check_rooms(view: ClusterView, now: int) -> RoomsCheck:
     return _CHECK_CACHE.get(view, now, lambda: _check_all_rooms(view, now, agreement(view, now)))
 
 
-def _check_all_rooms(view: ClusterView, now: int, judged: Agreement) -> RoomsCheck:
+def _check_all_rooms(view: ClusterView, now: int, membership: Agreement) -> RoomsCheck:
     rooms = view.rooms
-    alive = room_host_liveness(view, now, judged)
-    down = {name for name, counts in alive.items() if rooms.held[name] and not counts}
+    alive = room_host_liveness(view, now, membership)
+    down = {name for name, counts in alive.items() if rooms.instance_counts[name] and not counts}
     down |= {n for n in alive if n not in down and _has_restarted(view, n)}
     suspects = (
-        [r for r in rooms.by_name.values() if r.name in rooms.odd or _has_instance_on(r, down)]
+        [
+            r
+            for r in rooms.by_name.values()
+            if r.name in rooms.irregular or _has_instance_on(r, down)
+        ]
         if down
-        else [rooms.by_name[name] for name in rooms.odd]
+        else [rooms.by_name[name] for name in rooms.irregular]
     )
     twice: list[RoomView] = []
     failed: list[str] = []
@@ -117,7 +126,7 @@ def _check_all_rooms(view: ClusterView, now: int, judged: Agreement) -> RoomsChe
         elif state == "nowhere":
             waiting.append(room.name)
             longest = max(longest, now - _down_since(view, room, alive))
-    running = sum(1 for name, count in rooms.held.items() if count and alive.get(name))
+    running = sum(1 for name, count in rooms.instance_counts.items() if count and alive.get(name))
     return RoomsCheck(
         len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
     )
@@ -133,14 +142,14 @@ def _has_restarted(view: ClusterView, name: NodeId) -> bool:
 
 
 def _has_instance_on(room: RoomView, nodes: set[NodeId]) -> bool:
-    return any(place.node in nodes for place in room.places)
+    return any(place.node in nodes for place in room.instances)
 
 
 def _room_state(
     view: ClusterView, room: RoomView, alive: dict[NodeId, bool]
 ) -> Literal["well", "twice", "failed", "nowhere"]:
     serving = failed = 0
-    for place in room.places:
+    for place in room.instances:
         if place.state == "failed":
             failed += 1
         elif place.state == "serving" and is_instance_running(view, place, alive):
@@ -155,7 +164,7 @@ def _room_state(
 def _down_since(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) -> int:
     """Return the time at which a room stopped being served."""
     since = room.since
-    for place in room.places:
+    for place in room.instances:
         since = max(
             since, place.since if place.state != "serving" else _stopped_at(view, place, alive)
         )
@@ -167,12 +176,12 @@ def _down_since(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) ->
     return since
 
 
-def _stopped_at(view: ClusterView, place: RoomPlace, alive: dict[NodeId, bool]) -> int:
+def _stopped_at(view: ClusterView, instance: RoomInstance, alive: dict[NodeId, bool]) -> int:
     """Return the time at which the node process that hosted a room instance stopped. Return 0 if
     the process is still running or the time is unknown.
     """
-    node = view.nodes.get(place.node)
-    if node is None or node.epoch != place.epoch or alive.get(place.node, False):
+    node = view.nodes.get(instance.node)
+    if node is None or node.epoch != instance.epoch or alive.get(instance.node, False):
         return 0
     if node.process in ("gone", "paused") and node.process_since:
         return node.process_since
@@ -210,7 +219,7 @@ def room_clauses(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
     statements: list[tuple[Tone, Finding]] = []
     if check.failed:
         statements.append(("bad", _describe_quarantined(check)))
-    if check.twice:
+    if check.duplicated:
         statements.append(_describe_duplicates(view, now, check))
     recovery = None if sides(view, now) else _latest_recovery(view, now)
     if recovery is not None and not recovery.ended:
@@ -227,7 +236,7 @@ def _describe_healthy_rooms(view: ClusterView, now: int) -> list[Finding]:
     rooms, or if any room has a problem.
     """
     check = check_rooms(view, now)
-    if not check.total or not check.well:
+    if not check.total or not check.healthy:
         return []
     count_text = counted(check.total, "room")
     return [statement("rooms-well", f"{count_text} {'is' if check.total == 1 else 'are'} running")]
@@ -254,7 +263,7 @@ def is_recovering(view: ClusterView, now: int, recovery: RoomsRecovery) -> bool:
     return not recovery.ended and any(
         (place.node, place.epoch) == (recovery.node, recovery.epoch)
         for name in check_rooms(view, now).waiting
-        for place in view.rooms.by_name[name].places
+        for place in view.rooms.by_name[name].instances
     )
 
 
@@ -271,15 +280,15 @@ def _describe_quarantined(check: RoomsCheck) -> Finding:
 
 
 def _describe_duplicates(view: ClusterView, now: int, check: RoomsCheck) -> tuple[Tone, Finding]:
-    count_text = counted(len(check.twice), "room")
+    count_text = counted(len(check.duplicated), "room")
     if sides(view, now):
-        verb = "runs" if len(check.twice) == 1 else "run"
+        verb = "runs" if len(check.duplicated) == 1 else "run"
         text = f"{count_text} {verb} on both sides"
         return "warn", statement("rooms-run-twice", text, subcode="split")
-    if len(check.twice) > 1:
+    if len(check.duplicated) > 1:
         return "bad", statement("rooms-run-twice", f"{count_text} run twice", subcode="several")
-    name = "".join(room.name for room in check.twice)
-    hosts = [place.node for room in check.twice for place in room.places]
+    name = "".join(room.name for room in check.duplicated)
+    hosts = [place.node for room in check.duplicated for place in room.instances]
     where = joined(hosts)
     return "bad", statement(
         "rooms-run-twice",

@@ -86,13 +86,15 @@ def lone_node_secret_mismatch(view: ClusterView, now: int) -> Finding | None:
     return statement("secrets-differ", text, nodes=[node.name])
 
 
-def find_secret_mismatch(view: ClusterView, judged: Agreement, now: int) -> SecretMismatch | None:
+def find_secret_mismatch(
+    view: ClusterView, membership: Agreement, now: int
+) -> SecretMismatch | None:
     """Find the nodes that are cut off from the cluster because they use a different secret. Return
     None if there are no such nodes.
     """
-    if not judged.parted:
+    if not membership.network_groups:
         return None
-    side_of = {name: side for side in judged.parted for name in side}
+    side_of = {name: side for side in membership.network_groups for name in side}
     node_by_address: dict[str, NodeId] = {view.nodes[name].gossip: name for name in side_of}
     refused = {
         side
@@ -103,10 +105,12 @@ def find_secret_mismatch(view: ClusterView, judged: Agreement, now: int) -> Secr
     }  # fmt: skip
     if not refused:
         return None
-    largest, second = judged.parted[:2]
+    largest, second = membership.network_groups[:2]
     has_majority = len(largest) > len(second)
     affected_sides = [
-        side for side in judged.parted if side in refused and not (has_majority and side is largest)
+        side
+        for side in membership.network_groups
+        if side in refused and not (has_majority and side is largest)
     ]
     nodes = [view.nodes[name] for name in side_of]
     quorum = max(max(node.read_quorum, node.write_quorum) for node in nodes)

@@ -22,13 +22,13 @@ NOTICING_US: Final = 30_000_000
 
 
 def silent_clause(
-    view: ClusterView, now: int, judged: Agreement, silent: list[NodeId]
+    view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     """Describe nodes that don't report to the dashboard although their peers consider them alive.
     Return the severity and the message.
     """
     if engine_info(view) is not None:
-        return _external_silent_clause(view, now, judged, silent)
+        return _external_silent_clause(view, now, membership, silent)
     peers = f"according to {agreeing(silent, 'its', 'their')} peers"
     alive = f"{with_verb(silent, 'is', 'are')} alive {peers}"
     if any(not view.nodes[name].connected for name in silent):
@@ -51,15 +51,15 @@ def silent_clause(
 
 
 def _external_silent_clause(
-    view: ClusterView, now: int, judged: Agreement, silent: list[NodeId]
+    view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
-        text = _describe_reported_members(judged, silent)  # The adapter's notice follows.
+        text = _describe_reported_members(membership, silent)  # The adapter's notice follows.
         return "good", statement("node-silent", text, subcode="booting", nodes=silent)
     if unreachable and {*silent} <= {name for finding in unreachable for name in finding.nodes}:
         members_text, text = (
-            _describe_reported_members(judged, silent),
+            _describe_reported_members(membership, silent),
             ", ".join(finding.impact for finding in unreachable),
         )
         return "good", statement(
@@ -98,9 +98,9 @@ def _external_silent_clause(
         return "warn", statement(
             "node-silent", f"{text}; {_alive_for_peers(lost)}", text, subcode=subcode, nodes=lost
         )
-    members_text = _describe_reported_members(judged, silent)
+    members_text = _describe_reported_members(membership, silent)
     if any(finding.subcode == "large-cluster" for finding in unreachable):
-        count = counted(len(judged.observers), "member list")
+        count = counted(len(membership.observers), "member list")
         return "good", statement(
             "node-silent",
             f"{members_text}; the cluster is too large to compare more than {count}",
@@ -128,9 +128,9 @@ def _alive_for_peers(names: list[NodeId]) -> str:
     return agreeing(names, "its peers consider it alive", "their peers consider them alive")
 
 
-def _describe_reported_members(judged: Agreement, silent: list[NodeId]) -> str:
+def _describe_reported_members(membership: Agreement, silent: list[NodeId]) -> str:
     """Return a phrase such as "n1 and n2 report all 5 members alive"."""
-    observers = judged.observers
+    observers = membership.observers
     count = len(observers) + len(silent)
     return f"{with_verb(observers, 'reports', 'report')} all {count} members alive"
 

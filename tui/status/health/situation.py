@@ -18,13 +18,13 @@ from cluster.snapshot import RingTable
 from tui.status.health.checks import nodes_with_different_table, nodes_with_failing_api, rings
 from tui.status.health.incidents import (
     cannot_reach,
-    filling_clause,
     found_silent,
     incident_clauses,
     is_gone_again,
     rates_clause,
     refuses_connections,
     split_clauses,
+    transfer_statement,
 )
 from tui.status.health.masters import (
     master_agreement_statement,
@@ -76,7 +76,7 @@ class VerdictContext(NamedTuple):
 
     view: ClusterView
     now: int
-    judged: Agreement
+    membership: Agreement
     counts: tuple[int, ...]
     """The number of partitions for each number of serving owners."""
     gone: tuple[NodeId, ...]
@@ -89,26 +89,26 @@ class VerdictContext(NamedTuple):
         return next((finding for finding in own if finding.subcode == subcode), None)
 
 
-def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
+def describe_situation(context: VerdictContext) -> tuple[Tone, list[Finding]]:
     """Return the severity of the cluster's situation and the main messages that describe it."""
-    view, now = case.view, case.now
+    view, now = context.view, context.now
     if is_uninspected(view):  # The adapter's finding explains why.
         return "warn", []
-    if no_reports := case.alarm("no-reports"):
-        return _describe_no_reports(case, no_reports)
-    if unconnected := case.alarm("no-peers"):
+    if no_reports := context.alarm("no-reports"):
+        return _describe_no_reports(context, no_reports)
+    if unconnected := context.alarm("no-peers"):
         return "warn", [unconnected]
-    if secret := case.alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
+    if secret := context.alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
         return "bad" if len(view.nodes) > 1 else "warn", [secret]
     unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
-    if not unlinked and (forming := describe_startup(case)):
-        late = describe_absent(case)
-        return ("warn", present(late, describe_replicas(case))) if late else ("plain", [forming])
-    master_result = master_clauses(view, now, case.judged)
+    if not unlinked and (forming := describe_startup(context)):
+        late = describe_absent(context)
+        return ("warn", present(late, describe_replicas(context))) if late else ("plain", [forming])
+    master_result = master_clauses(view, now, context.membership)
     if master_result is not None:
         tone, clauses = master_result
-        return tone, present(*clauses, describe_replicas(case), rates_clause(view, now))
-    split = sides(view, now) or _one_sided_split(case.judged)
+        return tone, present(*clauses, describe_replicas(context), rates_clause(view, now))
+    split = sides(view, now) or _one_sided_split(context.membership)
     if split:
         return "bad", split_clauses(view, now, split)
     open_incidents = [i for i in view.incidents if not i.ended]
@@ -124,35 +124,41 @@ def describe_situation(case: VerdictContext) -> tuple[Tone, list[Finding]]:
         i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))
         for i in open_incidents
     ):
-        text = f"{counted(len(case.judged.observers), 'node is', 'nodes are')} reachable"
+        text = f"{counted(len(context.membership.observers), 'node is', 'nodes are')} reachable"
         return "warn", [statement("nodes-answering", text)]
     if len(open_incidents) > 1:
-        return _describe_several_incidents(case, open_incidents)
+        return _describe_several_incidents(context, open_incidents)
     if open_incidents:
-        tone, clauses = incident_clauses(view, now, case.judged, open_incidents[0], case.gone)
-        if _has_keys_at_risk(case):
+        tone, clauses = incident_clauses(
+            view, now, context.membership, open_incidents[0], context.gone
+        )
+        if _has_keys_at_risk(context):
             tone = "bad"
-        return tone, _add_replica_statement(case, clauses)
-    return _describe_steady_state(case)
+        return tone, _add_replica_statement(context, clauses)
+    return _describe_steady_state(context)
 
 
-def _one_sided_split(judged: Agreement) -> tuple[tuple[NodeId, ...], ...]:
+def _one_sided_split(membership: Agreement) -> tuple[tuple[NodeId, ...], ...]:
     """Return the groups of nodes in an asymmetric network split, or an empty tuple if there is
     none.
 
     In such a split, a running node is marked as dead by its peers, but still considers them alive.
     """
-    alone = [side[0] for side in judged.parted if len(side) == 1]
-    dead = any(judged.state(name) is MemberState.DEAD for name in alone if name in judged.doubts)
-    return judged.parted if dead else ()
+    alone = [side[0] for side in membership.network_groups if len(side) == 1]
+    dead = any(
+        membership.state(name) is MemberState.DEAD
+        for name in alone
+        if name in membership.suspicions
+    )
+    return membership.network_groups if dead else ()
 
 
 # --- no open incident ----------------------------------------------------------------------------
 
 
-def _describe_no_reports(case: VerdictContext, alarm: Finding) -> tuple[Tone, list[Finding]]:
+def _describe_no_reports(context: VerdictContext, alarm: Finding) -> tuple[Tone, list[Finding]]:
     """Describe a cluster in which no node reports, because it is either starting or down."""
-    nodes = case.view.nodes.values()
+    nodes = context.view.nodes.values()
     if not nodes:
         text = "No node has reported yet"
         return "plain", [restate(alarm, text, text)]
@@ -162,7 +168,7 @@ def _describe_no_reports(case: VerdictContext, alarm: Finding) -> tuple[Tone, li
         count = f"{len(nodes)} nodes are" if len(nodes) != 1 else "1 node is"
         state = "starting" if starting else "known, but no report has arrived"
         return "plain", [restate(alarm, f"{count} {state}", f"{count} {state}")]
-    age = duration(case.now - newest)
+    age = duration(context.now - newest)
     return "bad", [
         restate(
             alarm,
@@ -172,66 +178,66 @@ def _describe_no_reports(case: VerdictContext, alarm: Finding) -> tuple[Tone, li
     ]
 
 
-def describe_startup(case: VerdictContext) -> Finding | None:
+def describe_startup(context: VerdictContext) -> Finding | None:
     """Return the progress of a cluster that is forming, or None if it has formed.
 
     In an external system only reachable nodes count, because an unreachable one might not be new.
     """
-    known = case.view.nodes.values()
+    known = context.view.nodes.values()
     left = {s for n in known for s, b in n.beliefs.items() if b.state is MemberState.LEFT}
     nodes = [
         n for n in known
         if not n.departed and n.process != "gone" and n.name not in left
-        and watched(case.view, n.name)
-        and (is_live(n, case.now) or engine_info(case.view) is None)
+        and watched(context.view, n.name)
+        and (is_live(n, context.now) or engine_info(context.view) is None)
     ]  # fmt: skip
-    if any(m.kind in ("suspect", "dead", "fault") for m in case.view.marks):
+    if any(m.kind in ("suspect", "dead", "fault") for m in context.view.marks):
         return None
-    first = min((n.started_at for n in nodes if n.started_at), default=case.now)
-    if nodes_with_failing_api(case.view, case.judged):
+    first = min((n.started_at for n in nodes if n.started_at), default=context.now)
+    if nodes_with_failing_api(context.view, context.membership):
         return None
     met = [
         n for n in nodes
-        if is_live(n, case.now) and (len(nodes) == 1 or any(
+        if is_live(n, context.now) and (len(nodes) == 1 or any(
             b.state is MemberState.ALIVE for b in n.beliefs.values()))
     ]  # fmt: skip
-    rings_agree = len(rings(case.view, case.judged)) <= 1 or nodes_with_different_table(
-        case.view, case.judged
+    rings_agree = len(rings(context.view, context.membership)) <= 1 or nodes_with_different_table(
+        context.view, context.membership
     )
-    complete = len(met) == len(nodes) and case.judged.all and rings_agree
-    if complete or case.now - first > FRESH_US:
+    complete = len(met) == len(nodes) and context.membership.all and rings_agree
+    if complete or context.now - first > FRESH_US:
         return None
-    return _describe_join_progress(case, nodes, met)
+    return _describe_join_progress(context, nodes, met)
 
 
 def _describe_join_progress(
-    case: VerdictContext, nodes: list[NodeView], met: list[NodeView]
+    context: VerdictContext, nodes: list[NodeView], connected: list[NodeView]
 ) -> Finding | None:
-    """Describe the progress of a cluster's startup. `met` lists the nodes that have discovered a
+    """Describe the progress of a cluster's startup. `connected` lists the nodes that have discovered a
     peer.
     """
-    if not met:
+    if not connected:
         text = f"{len(nodes)} nodes are up and discovering each other"
         text = text if len(nodes) > 1 else "1 node is up"
         return statement("nodes-starting", text, subcode="searching")
-    if len(met) < len(nodes):
-        missing = [n.name for n in nodes if n not in met]
+    if len(connected) < len(nodes):
+        missing = [n.name for n in nodes if n not in connected]
         return statement(
             "nodes-starting",
-            f"{len(met)} of {len(nodes)} nodes have joined; the cluster is waiting for {joined(missing)}",
-            f"{len(met)} of {len(nodes)} nodes have joined",
+            f"{len(connected)} of {len(nodes)} nodes have joined; the cluster is waiting for {joined(missing)}",
+            f"{len(connected)} of {len(nodes)} nodes have joined",
             subcode="joining",
             nodes=missing,
         )
     has_unknown_peers = any(
-        other.name != n.name and other.name not in n.beliefs for n in met for other in nodes
+        other.name != n.name and other.name not in n.beliefs for n in connected for other in nodes
     )
-    if not case.judged.all and not has_unknown_peers:
+    if not context.membership.all and not has_unknown_peers:
         return None
     if has_unknown_peers:
         return statement(
             "nodes-starting",
-            f"{len(nodes)} nodes have joined; every member is known to {case.judged.agreeing} of them",
+            f"{len(nodes)} nodes have joined; every member is known to {context.membership.agreeing} of them",
             f"{len(nodes)} nodes have joined",
             subcode="meeting",
         )
@@ -249,20 +255,20 @@ def _describe_join_progress(
     )
 
 
-def describe_absent(case: VerdictContext) -> Finding | None:
+def describe_absent(context: VerdictContext) -> Finding | None:
     """Return a message about nodes that didn't come back when the cluster was restarted. It appears
     only after the other nodes have joined.
     """
-    known = case.view.nodes.values()
-    first = min((n.started_at for n in known if n.started_at), default=case.now)
+    known = context.view.nodes.values()
+    first = min((n.started_at for n in known if n.started_at), default=context.now)
     missing = [
         n.name for n in known
-        if not is_live(n, case.now) and n.process not in ("starting", "running")
-        and case.judged.state(n.name) in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
+        if not is_live(n, context.now) and n.process not in ("starting", "running")
+        and context.membership.state(n.name) in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
     ]  # fmt: skip
-    if not missing or case.now - first < COMING_US:
+    if not missing or context.now - first < COMING_US:
         return None
-    count = len(case.judged.observers)
+    count = len(context.membership.observers)
     text = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not rejoined"
     return statement(
         "nodes-not-back",
@@ -272,76 +278,78 @@ def describe_absent(case: VerdictContext) -> Finding | None:
     )
 
 
-def _describe_steady_state(case: VerdictContext) -> tuple[Tone, list[Finding]]:
+def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]]:
     """Describe a cluster that has no ongoing failure. The messages can cover membership agreement,
     partition transfers, nodes that don't report, or the latest recovery.
     """
-    view, judged, now = case.view, case.judged, case.now
+    view, membership, now = context.view, context.membership, context.now
     last = view.incidents[-1] if view.incidents else None
     filling = [node for node in view.nodes.values() if node.filling and is_live(node, now)]
     silent = [
         n.name for n in view.nodes.values()
-        if not is_live(n, now) and judged.state(n.name) is MemberState.ALIVE
+        if not is_live(n, now) and membership.state(n.name) is MemberState.ALIVE
         and watched(view, n.name)
     ]  # fmt: skip
-    owners, rates = describe_replicas(case), rates_clause(case.view, case.now)
+    owners, rates = describe_replicas(context), rates_clause(context.view, context.now)
     filling = [node for node in filling if node.name not in nodes_not_replicating(view)]
-    if not judged.all:
-        return "warn", present(*_describe_disagreement(case), owners, rates)
-    if failing := case.alarm("http-fails"):
-        return "bad", present(_with_available_nodes(case, failing), owners, rates)
-    agree = _describe_agreement(case)
-    cut = _describe_link_fault(case)
+    if not membership.all:
+        return "warn", present(*_describe_disagreement(context), owners, rates)
+    if failing := context.alarm("http-fails"):
+        return "bad", present(_with_available_nodes(context, failing), owners, rates)
+    agree = _describe_agreement(context)
+    cut = _describe_link_fault(context)
     if cut:
         return "warn", present(cut, agree, owners, rates)
     if filling and not any(refuses_connections(view, name) for name in silent):
-        clause = filling_clause(filling)
-        all_serving = all(serves(view.nodes[name], judged) for name in _ring_members(case))
+        clause = transfer_statement(filling)
+        all_serving = all(serves(view.nodes[name], membership) for name in _ring_members(context))
         return "warn", present(agree, clause, rates) if all_serving else present(
             agree, clause, owners, rates
         )
     if silent:
-        tone, clause = silent_clause(view, now, judged, silent)
+        tone, clause = silent_clause(view, now, membership, silent)
         return tone, present(clause, owners, rates)
-    if stopped := _undetected_outside_sample(case):
+    if stopped := _undetected_outside_sample(context):
         text = f"{with_verb(stopped, 'has', 'have')} stopped"
         long = f"{text}, and no sampled node has noticed yet"
         clause = statement("node-silent", long, text, subcode="unsampled", nodes=stopped)
         return "warn", present(clause, owners, rates)
-    if last is not None and _is_latest_event(case, last):
-        _, clauses = incident_clauses(view, now, judged, _main_incident(view, last), case.gone)
+    if last is not None and _is_latest_event(context, last):
+        _, clauses = incident_clauses(
+            view, now, membership, _main_incident(view, last), context.gone
+        )
         return "good", present(*clauses, owners, rates)
-    lacking = lacking_replicas(case)
+    lacking = lacking_replicas(context)
     missing = lacking.wanted - lacking.have if lacking is not None else 0
     tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
-    return tone, present(agree, owners, _no_spare(case), rates)
+    return tone, present(agree, owners, _no_spare(context), rates)
 
 
-def _undetected_outside_sample(case: VerdictContext) -> list[NodeId]:
+def _undetected_outside_sample(context: VerdictContext) -> list[NodeId]:
     """Return the stopped nodes that have no incident yet, because they never reported."""
     return [
-        name for name, node in case.view.nodes.items()
-        if node.process in ("gone", "paused") and not watched(case.view, name)
-        and case.judged.state(name) is MemberState.ALIVE
+        name for name, node in context.view.nodes.items()
+        if node.process in ("gone", "paused") and not watched(context.view, name)
+        and context.membership.state(name) is MemberState.ALIVE
     ]  # fmt: skip
 
 
-def _no_spare(case: VerdictContext) -> Finding | None:
+def _no_spare(context: VerdictContext) -> Finding | None:
     """Return a notice if the cluster can't tolerate any failure, because the quorum needs every
     node. This is expected in a two-node cluster.
     """
-    nodes = [case.view.nodes[name] for name in case.judged.observers]
+    nodes = [context.view.nodes[name] for name in context.membership.observers]
     needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
-    if len(nodes) != needed or needed < 2 or architecture_of(case.view) != "masterless":
+    if len(nodes) != needed or needed < 2 or architecture_of(context.view) != "masterless":
         return None
     return statement("no-failure-margin", "Any failure would break the quorum")
 
 
-def _is_latest_event(case: VerdictContext, last: Incident) -> bool:
+def _is_latest_event(context: VerdictContext, last: Incident) -> bool:
     """Return whether an incident ended recently and no membership change has happened since."""
-    if not last.ended or not 0 <= case.now - last.ended < RECOVERED_US:
+    if not last.ended or not 0 <= context.now - last.ended < RECOVERED_US:
         return False
-    live = [case.view.nodes[name] for name in case.judged.observers]
+    live = [context.view.nodes[name] for name in context.membership.observers]
     return all(b.since <= last.ended for n in live for b in n.beliefs.values())
 
 
@@ -364,45 +372,47 @@ def _main_incident(view: ClusterView, last: Incident) -> Incident:
     )
 
 
-def _with_available_nodes(case: VerdictContext, alarm: Finding) -> Finding:
+def _with_available_nodes(context: VerdictContext, alarm: Finding) -> Finding:
     """Add advice to the alarm about failing HTTP APIs. The advice names the nodes that clients can
     use instead.
     """
-    rest = [name for name in case.judged.observers if name not in alarm.nodes]
+    rest = [name for name in context.membership.observers if name not in alarm.nodes]
     if not rest:
         return alarm
     others = f"{with_verb(rest, 'is', 'are')} available"
     return restate(alarm, f"{alarm.summary}; {others}", alarm.short)
 
 
-def _recently_started(case: VerdictContext) -> list[NodeId]:
+def _recently_started(context: VerdictContext) -> list[NodeId]:
     """Return the nodes that recently joined a running cluster, or that restarted before their
     absence was detected.
     """
-    live = [case.view.nodes[name] for name in case.judged.observers]
+    live = [context.view.nodes[name] for name in context.membership.observers]
     first = min((n.started_at for n in live if n.started_at), default=0)
-    failed = {incident.subject for incident in case.view.incidents}
+    failed = {incident.subject for incident in context.view.incidents}
     return [
         n.name for n in live
         if n.name not in failed
-        and n.started_at > max(case.now - FRESH_US, first + JOINING_US)
+        and n.started_at > max(context.now - FRESH_US, first + JOINING_US)
     ]  # fmt: skip
 
 
-def _describe_agreement(case: VerdictContext) -> Finding:
-    live = len(case.judged.observers)
+def _describe_agreement(context: VerdictContext) -> Finding:
+    live = len(context.membership.observers)
     away = [
-        (n.name, case.judged.state(n.name)) for n in case.view.nodes.values()
-        if not is_live(n, case.now)
+        (n.name, context.membership.state(n.name)) for n in context.view.nodes.values()
+        if not is_live(n, context.now)
     ]  # fmt: skip
     removed = [name for name, state in away if state is MemberState.REMOVED]
     left = [
-        name for name, state in away if state is MemberState.LEFT and _changed_recently(case, name)
+        name
+        for name, state in away
+        if state is MemberState.LEFT and _changed_recently(context, name)
     ]
-    if live == 1 and len(case.view.nodes) == 1:
-        return lone_node_clause(case.view, case.judged.observers[0])
+    if live == 1 and len(context.view.nodes) == 1:
+        return lone_node_clause(context.view, context.membership.observers[0])
     nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
-    sample = case.view.sample
+    sample = context.view.sample
     if sample is not None:
         nodes = f"{sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
         nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes are running"
@@ -412,12 +422,12 @@ def _describe_agreement(case: VerdictContext) -> Finding:
 
     if left:
         return after(f"{with_verb(left, 'has', 'have')} left", "node-left", left)
-    new = _recently_started(case)
-    external = engine_info(case.view) is not None
+    new = _recently_started(context)
+    external = engine_info(context.view) is not None
     if new and not removed:
         started = f"{with_verb(new, 'has', 'have')} just started"
         return after(
-            recent_starts_text(case.view, new, case.now) if external else started,
+            recent_starts_text(context.view, new, context.now) if external else started,
             "node-started",
             new,
         )
@@ -425,37 +435,37 @@ def _describe_agreement(case: VerdictContext) -> Finding:
         return after(
             f"{with_verb(removed, 'was', 'were')} removed from the ring", "node-removed", removed
         )
-    if architecture_of(case.view) != "masterless":
-        return master_agreement_statement(case.view, case.now, case.judged) or statement(
-            "nodes-agree", nodes
-        )
-    complete = not external and sample is None and live > 1 and not case.gone
+    if architecture_of(context.view) != "masterless":
+        return master_agreement_statement(
+            context.view, context.now, context.membership
+        ) or statement("nodes-agree", nodes)
+    complete = not external and sample is None and live > 1 and not context.gone
     return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
 
 
-def _changed_recently(case: VerdictContext, name: NodeId) -> bool:
+def _changed_recently(context: VerdictContext, name: NodeId) -> bool:
     """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
-    beliefs = [n.beliefs[name] for n in case.view.nodes.values() if name in n.beliefs]
-    return case.now - max((b.since for b in beliefs), default=0) < FRESH_US
+    beliefs = [n.beliefs[name] for n in context.view.nodes.values() if name in n.beliefs]
+    return context.now - max((b.since for b in beliefs), default=0) < FRESH_US
 
 
-def _ring_members(case: VerdictContext) -> list[NodeId]:
+def _ring_members(context: VerdictContext) -> list[NodeId]:
     """Return the members of the ring that are present in the cluster view."""
-    ring = common_ring(case.view.nodes, case.now)
-    return [name for name in ring.members if name in case.view.nodes] if ring else []
+    ring = common_ring(context.view.nodes, context.now)
+    return [name for name in ring.members if name in context.view.nodes] if ring else []
 
 
-def _describe_link_fault(case: VerdictContext) -> Finding | None:
+def _describe_link_fault(context: VerdictContext) -> Finding | None:
     """Describe an injected network fault that has not yet caused any node to be suspected."""
-    faults = [f for f in case.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
+    faults = [f for f in context.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
         return None
     fault = min(faults, key=lambda f: (f.id.node != LAB, f.at))
-    age = duration(case.now - fault.at)
+    age = duration(context.now - fault.at)
     if fault.kind == "partition":
-        side = [name for name in case.view.nodes if name not in fault.peers]
+        side = [name for name in context.view.nodes if name not in fault.peers]
         text = f"{listed(side)} cannot reach {listed(fault.peers)}"
-    elif {f.subject for f in faults if f.kind == "loss"} >= case.view.nodes.keys():
+    elif {f.subject for f in faults if f.kind == "loss"} >= context.view.nodes.keys():
         text = "Packets are being lost between all nodes"
     else:
         text = fault_text(fault.kind, fault.subject, fault.peers)
@@ -467,19 +477,21 @@ def _describe_link_fault(case: VerdictContext) -> Finding | None:
     )
 
 
-def _describe_disagreement(case: VerdictContext) -> list[Finding]:
+def _describe_disagreement(context: VerdictContext) -> list[Finding]:
     """Describe membership views that differ only because an update is still spreading."""
-    judged = case.judged
+    membership = context.membership
     subject = max(
-        (s for s in judged.subjects.values() if s.since),
+        (s for s in membership.subjects.values() if s.since),
         key=lambda s: (len(s.late), s.since),
         default=None,
     )
-    live = len(judged.observers)
-    agreeing = statement("views-agreeing", f"{judged.agreeing} of {live} membership views agree")
+    live = len(membership.observers)
+    agreeing = statement(
+        "views-agreeing", f"{membership.agreeing} of {live} membership views agree"
+    )
     if subject is None or subject.newest is None:
         return [agreeing]
-    age = duration(case.now - subject.since)
+    age = duration(context.now - subject.since)
     change = belief_text(subject.name, subject.newest.state)
     late = f"{with_verb(subject.late, 'has', 'have')} not learned that {change}"
     nodes = [*subject.late, subject.name]
@@ -489,46 +501,46 @@ def _describe_disagreement(case: VerdictContext) -> list[Finding]:
 # --- effect on the data --------------------------------------------------------------------------
 
 
-def lacking_replicas(case: VerdictContext) -> Shortfall | None:
-    return shortfall(case.view.nodes, case.judged, case.now)
+def lacking_replicas(context: VerdictContext) -> Shortfall | None:
+    return shortfall(context.view.nodes, context.membership, context.now)
 
 
-def _min_available_replicas(case: VerdictContext) -> int:
+def _min_available_replicas(context: VerdictContext) -> int:
     """Return the lowest number of available replicas of any partition."""
-    lacking = lacking_replicas(case)
-    return lacking.have if lacking is not None else len(case.counts) - 1
+    lacking = lacking_replicas(context)
+    return lacking.have if lacking is not None else len(context.counts) - 1
 
 
-def _has_keys_at_risk(case: VerdictContext) -> bool:
+def _has_keys_at_risk(context: VerdictContext) -> bool:
     """Return whether some replicated keys have at most one available replica."""
-    lacking = lacking_replicas(case)
+    lacking = lacking_replicas(context)
     return lacking is not None and lacking.have <= 1 < lacking.wanted
 
 
-def _add_replica_statement(case: VerdictContext, statements: list[Finding]) -> list[Finding]:
+def _add_replica_statement(context: VerdictContext, statements: list[Finding]) -> list[Finding]:
     """Insert the message about available replicas into the list of status messages.
 
     The message comes first if keys are at risk. Otherwise it precedes the message about pending
     hints.
     """
-    if _has_keys_at_risk(case):
-        return present(describe_replicas(case), *statements)
+    if _has_keys_at_risk(context):
+        return present(describe_replicas(context), *statements)
     hints = [finding for finding in statements if finding.code == "hints-waiting"]
     return present(
         *(finding for finding in statements if finding not in hints),
-        describe_replicas(case),
+        describe_replicas(context),
         *hints,
     )
 
 
-def describe_replicas(case: VerdictContext) -> Finding | None:
+def describe_replicas(context: VerdictContext) -> Finding | None:
     """Return how many replicas of the keys are available."""
-    if architecture_of(case.view) != "masterless":
-        return replica_layout_statement(case.view, case.now, case.judged)
-    ring = common_ring(case.view.nodes, case.now)
-    if not case.counts or ring is None:
+    if architecture_of(context.view) != "masterless":
+        return replica_layout_statement(context.view, context.now, context.membership)
+    ring = common_ring(context.view.nodes, context.now)
+    if not context.counts or ring is None:
         return None
-    lacking = lacking_replicas(case)
+    lacking = lacking_replicas(context)
     if lacking is None:
         return _all_replicas(ring)
     count, least, wanted = lacking
@@ -547,7 +559,7 @@ def describe_replicas(case: VerdictContext) -> Finding | None:
     return statement(
         "replicas-reduced",
         text,
-        short if _writes_succeed(case, least) else "",
+        short if _writes_succeed(context, least) else "",
         subcode="one-missing" if one_missing else "several-missing",
     )
 
@@ -578,29 +590,29 @@ def _all_replicas(ring: RingTable) -> Finding:
     return statement("replicas-available", f"Every key has {most} of {most} replicas", short)
 
 
-def _writes_succeed(case: VerdictContext, replicas: int) -> bool:
+def _writes_succeed(context: VerdictContext, replicas: int) -> bool:
     """Return whether writes are known to work with this number of replicas. The replicas must form
     a quorum, and the workload's latest writes must all have succeeded.
     """
-    view, load = case.view, case.view.load
+    view, load = context.view, context.view.load
     quorum = max((node.write_quorum for node in view.nodes.values()), default=0)
     measured = load is not None and load.successes > 0 and not view.load_failed
-    return measured and 0 < quorum <= replicas and not case.judged.parted
+    return measured and 0 < quorum <= replicas and not context.membership.network_groups
 
 
 # --- several incidents at once -------------------------------------------------------------------
 
 
 def _describe_several_incidents(
-    case: VerdictContext, incidents: list[Incident]
+    context: VerdictContext, incidents: list[Incident]
 ) -> tuple[Tone, list[Finding]]:
-    now = case.now
-    down_again = [i.subject for i in incidents if is_gone_again(case.view, i, case.gone)]
+    now = context.now
+    down_again = [i.subject for i in incidents if is_gone_again(context.view, i, context.gone)]
     # Only outdated gossip marks these nodes as dead.
     still_running = {
         i.subject for i in incidents
-        if (accusers := case.judged.doubts.get(i.subject)) is not None
-        and (not accusers or (i.stage("dead").began and not case.judged.parted))
+        if (accusers := context.membership.suspicions.get(i.subject)) is not None
+        and (not accusers or (i.stage("dead").began and not context.membership.network_groups))
     }  # fmt: skip
     away = [
         i for i in incidents
@@ -613,7 +625,7 @@ def _describe_several_incidents(
     short = "; ".join(
         f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
     )
-    unseen = [i.subject for i in away if found_silent(case.view, i)]
+    unseen = [i.subject for i in away if found_silent(context.view, i)]
     returned = _describe_rejoins(now, [i for i in incidents if i not in away])
     text = f"{_describe_downtimes(now, away, down_again, unseen)}{returned and f'; {returned}'}"
     core, subcode = (f"{len(away)} nodes are down" if len(away) > 1 else text), "away"
@@ -624,41 +636,46 @@ def _describe_several_incidents(
         names = [i.subject for i in away]
         short, subcode = f"{joined(names)} cannot reach the other nodes", "cut-off"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
-    elif case.judged.parted and all(i.subject in case.judged.observers for i in away):
-        short, subcode = cannot_reach(case.judged.parted), "split"
+    elif context.membership.network_groups and all(
+        i.subject in context.membership.observers for i in away
+    ):
+        short, subcode = cannot_reach(context.membership.network_groups), "split"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
-    tone: Tone = "bad" if _min_available_replicas(case) <= 1 or len(away) > 1 else "warn"
+    tone: Tone = "bad" if _min_available_replicas(context) <= 1 or len(away) > 1 else "warn"
     subjects = [i.subject for i in incidents]
     first = statement("several-failed", core, short, subcode=subcode, nodes=subjects)
-    clauses = present(replace(first, summary=text), _describe_waiting_hints(case))
-    return tone, _add_replica_statement(case, clauses)
+    clauses = present(replace(first, summary=text), _describe_waiting_hints(context))
+    return tone, _add_replica_statement(context, clauses)
 
 
 def _describe_downtimes(
-    now: int, away: list[Incident], again: list[NodeId], unseen: list[NodeId]
+    now: int,
+    open_incidents: list[Incident],
+    failed_again: list[NodeId],
+    down_at_start: list[NodeId],
 ) -> str:
-    """Describe how long each node has been down. The `unseen` nodes were down at the first poll."""
-    if len(away) == 1:
-        (incident,) = away
-        if incident.subject in again:
+    """Describe how long each node has been down. The `down_at_start` nodes were down at the first poll."""
+    if len(open_incidents) == 1:
+        (incident,) = open_incidents
+        if incident.subject in failed_again:
             return f"{incident.subject} is down again"
-        if unseen:
+        if down_at_start:
             return f"{incident.subject} is down"
         return f"{incident.subject} has been down for {duration(now - incident.began)}"
     ages = [
         f"{i.subject} again"
-        if i.subject in again
+        if i.subject in failed_again
         else i.subject
-        if i.subject in unseen
+        if i.subject in down_at_start
         else f"{i.subject} for {duration(now - i.began)}"
-        for i in away
+        for i in open_incidents
     ]
-    return f"{len(away)} nodes are down: {', '.join(ages)}" if away else ""
+    return f"{len(open_incidents)} nodes are down: {', '.join(ages)}" if open_incidents else ""
 
 
-def _describe_rejoins(now: int, back: list[Incident]) -> str:
+def _describe_rejoins(now: int, rejoined: list[Incident]) -> str:
     """Describe when each node rejoined."""
-    ended = {i.subject: i.stage("back").ended for i in back}
+    ended = {i.subject: i.stage("back").ended for i in rejoined}
     ages = [
         f"{name} is rejoining"
         if not at
@@ -670,7 +687,7 @@ def _describe_rejoins(now: int, back: list[Incident]) -> str:
     return "; ".join(ages)
 
 
-def _describe_waiting_hints(case: VerdictContext) -> Finding | None:
-    nodes = case.view.nodes
-    total = sum(d.count for name in case.judged.observers for d in nodes[name].hints)
+def _describe_waiting_hints(context: VerdictContext) -> Finding | None:
+    nodes = context.view.nodes
+    total = sum(d.count for name in context.membership.observers for d in nodes[name].hints)
     return hints_waiting(total)

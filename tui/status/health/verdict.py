@@ -297,7 +297,7 @@ def _uncovered(
         if finding.subcode not in MEMBER_STATES or finding in view.troubles:
             parts.append(_render(view, now, finding, _WIDE))
             continue
-        known = _named(parts) | agreement(view, now).doubts.keys()
+        known = _named(parts) | agreement(view, now).suspicions.keys()
         if names := [name for name in finding.nodes if name not in known]:
             parts.append(_Part(finding, f"{member_state_text(finding.subcode, names)}."))
     return parts[len(line) :]

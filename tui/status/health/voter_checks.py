@@ -49,66 +49,72 @@ class _Electorate(NamedTuple):
         return "no-spare" if self.voters <= self.majority else "copies-missing"
 
 
-def _electorate(view: ClusterView, judged: Agreement) -> _Electorate | None:
+def _electorate(view: ClusterView, membership: Agreement) -> _Electorate | None:
     """Group the cluster's founding members by whether they can vote in elections.
 
     Return None if no node reports the founding members, or if the dashboard watches only a sample
     of the nodes.
     """
     reports = {
-        name: state for name in judged.observers if (state := view.nodes[name].voting) is not None
+        name: state
+        for name in membership.observers
+        if (state := view.nodes[name].voting) is not None
     }
     if not reports or view.sample is not None:
         return None
     founders = Counter(state.founders for state in reports.values()).most_common(1)[0][0]
-    absent = in_order(name for name in founders if name not in judged.observers)
+    absent = in_order(name for name in founders if name not in membership.observers)
     voteless = in_order(n for n in founders if n in reports and reports[n].role != "voter")
     return _Electorate(reports, founders, absent, voteless)
 
 
-def _has_master(view: ClusterView, judged: Agreement) -> bool:
-    return any(view.nodes[name].rule.leads for name in judged.observers)
+def _has_master(view: ClusterView, membership: Agreement) -> bool:
+    return any(view.nodes[name].rule.leads for name in membership.observers)
 
 
 def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool:
     return all(view.nodes[name].started_at > now - STARTUP_US for name in names)
 
 
-def check_voters(view: ClusterView, judged: Agreement, now: int) -> list[Finding]:
+def check_voters(view: ClusterView, membership: Agreement, now: int) -> list[Finding]:
     """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
     about who they are, or if some of them can't vote.
     """
-    electorate = _electorate(view, judged)
+    electorate = _electorate(view, membership)
     if electorate is None:
         return []
-    serving = _has_master(view, judged)
+    serving = _has_master(view, membership)
     alarms = present(_founders_differ(electorate, serving=serving))
-    if serving and not _is_starting(view, judged.observers, now):
+    if serving and not _is_starting(view, membership.observers, now):
         alarms += present(_founder_missing(view, electorate), _without_vote(view, electorate, now))
     return alarms
 
 
-def awaited_founders(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
+def awaited_founders(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
     """Return the founding members that a rolling restart must wait for. They must be able to vote
     again before another node is stopped.
     """
-    electorate = _electorate(view, judged)
+    electorate = _electorate(view, membership)
     if electorate is None:
         return ()
     has_spare = electorate.voters > electorate.majority
     return in_order((*electorate.voteless, *(() if has_spare else electorate.absent)))
 
 
-def explain_missing_master(view: ClusterView, judged: Agreement, now: int) -> Finding | None:
+def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
     """Return the reason why no election can succeed. Return None if an election can succeed or a
     master already exists.
     """
-    electorate = _electorate(view, judged)
-    if electorate is None or _has_master(view, judged) or _is_starting(view, judged.observers, now):
+    electorate = _electorate(view, membership)
+    if (
+        electorate is None
+        or _has_master(view, membership)
+        or _is_starting(view, membership.observers, now)
+    ):
         return None
     states = electorate.reports.values()
     # Nodes of earlier releases don't report whether the cluster has served.
-    is_new = len(states) == len(judged.observers) and not any(s.established for s in states)
+    is_new = len(states) == len(membership.observers) and not any(s.established for s in states)
     if is_new:
         required = {name for state in states for name in state.required}
         missing = in_order(required.intersection(electorate.absent))

@@ -76,19 +76,19 @@ class Agreement(Struct, frozen=True):
     split.
     """
     columns: tuple[dict[NodeId, SubjectOpinions], ...] = ()
-    """For each group in `parted`, the opinions within that group. Empty for a group of one node."""
-    apart: frozenset[NodeId] = frozenset()
+    """For each group in `network_groups`, the opinions within that group. Empty for a group of one node."""
+    isolated: frozenset[NodeId] = frozenset()
     """Nodes of an external cluster that respond to the dashboard but are cut off from their peers.
     Such a node is alone on its side of a split, or its peers have only lost their connection to it.
     """
-    doubts: dict[NodeId, tuple[NodeId, ...]] = {}
+    suspicions: dict[NodeId, tuple[NodeId, ...]] = {}
     """For each running node that peers consider suspect or dead, the names of those peers.
 
     Each listed peer either can't reach the node or has not heard from it again yet. A suspicion is
     omitted if the node has already refuted it, or if it was caused by a network fault that has been
     healed.
     """
-    parted: tuple[tuple[NodeId, ...], ...] = ()
+    network_groups: tuple[tuple[NodeId, ...], ...] = ()
     """Groups of nodes that can't reach each other, largest first. The groups come from injected
     faults if there are any, and otherwise from mutual suspicions. They equal `sides` unless `sides`
     is empty.
@@ -101,7 +101,7 @@ class Agreement(Struct, frozen=True):
         cluster-wide majority is meaningless. If there is no split or the node is alone on its side,
         all reporting nodes count.
         """
-        for side, columns in zip(self.parted, self.columns, strict=True):
+        for side, columns in zip(self.network_groups, self.columns, strict=True):
             if name in side and columns:
                 return columns
         return self.subjects
@@ -110,7 +110,7 @@ class Agreement(Struct, frozen=True):
         """Return the nodes whose opinions determine the named node's state. Normally these are all
         live nodes. During a network split, they are the nodes on its side.
         """
-        for side, columns in zip(self.parted, self.columns, strict=True):
+        for side, columns in zip(self.network_groups, self.columns, strict=True):
             if name in side and columns:
                 return side
         return self.observers
@@ -145,7 +145,7 @@ class Agreement(Struct, frozen=True):
         During a split, an observer is compared only with its own side.
         """
         late = Counter(name for subject in self.subjects.values() for name in subject.late)
-        for side, columns in zip(self.parted, self.columns, strict=True):
+        for side, columns in zip(self.network_groups, self.columns, strict=True):
             if columns:
                 own = Counter(name for subject in columns.values() for name in subject.late)
                 late.update({name: own[name] - late[name] for name in side})
@@ -164,7 +164,7 @@ class Agreement(Struct, frozen=True):
         During a network split, only peers on the same side count. An isolated node of an external
         system counts as alive if it responds to the dashboard.
         """
-        if name in self.apart:
+        if name in self.isolated:
             return MemberState.ALIVE
         subject = self.seen_by(name).get(name)
         return subject.majority.state if subject and subject.majority else None
@@ -209,11 +209,11 @@ def live_observers(nodes: Mapping[NodeId, NodeView], now: int) -> tuple[NodeId, 
 
 
 def compare(
-    nodes: Mapping[NodeId, NodeView], now: int, known: IncidentLog = EMPTY_INCIDENT_LOG
+    nodes: Mapping[NodeId, NodeView], now: int, incident_log: IncidentLog = EMPTY_INCIDENT_LOG
 ) -> Agreement:
     """Compare the membership views of `nodes`, without requiring a `ClusterView`.
 
-    `known` provides the recorded incidents and the active network faults.
+    `incident_log` provides the recorded incidents and the active network faults.
     """
     observers = live_observers(nodes, now)
     subjects = summarize_all_opinions(nodes, observers)
@@ -225,11 +225,11 @@ def compare(
     apart = frozenset(name for name in isolated if nodes[name].telling is not None)
     # In a system without failure detection, "dead" only means that two nodes are disconnected.
     apart |= {n for n in observers if subjects[n].accusers and _lacks_failure_detection(nodes[n])}
-    healed_at = last_heal_time(known, now)
+    healed_at = last_heal_time(incident_log, now)
     doubts = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
     if healed_at and not any(doubts.values()):
         split = ()
-    cut = groups_split_by_faults(nodes, observers, known.lives.faults)
+    cut = groups_split_by_faults(nodes, observers, incident_log.lives.faults)
     parted = _intersect_groupings(cut, split) or _groups_by_suspicion(nodes, observers, doubts)
     split = split and parted
     columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in parted)
@@ -253,16 +253,16 @@ STALE_GOSSIP_US: Final = 1_000_000
 """
 
 
-def last_heal_time(known: IncidentLog, now: int) -> int:
+def last_heal_time(incident_log: IncidentLog, now: int) -> int:
     """Return the time at which the last network fault was healed.
 
     Return 0 if a network fault is still active, or if none was healed in the last few seconds.
     """
-    if any(FAULTS[fault.kind].on_links for fault in known.lives.faults):
+    if any(FAULTS[fault.kind].on_links for fault in incident_log.lives.faults):
         return 0
     ends = [
         incident.stage("back").began
-        for incident in known.incidents
+        for incident in incident_log.incidents
         if incident.fault in FAULTS and FAULTS[incident.fault].on_links
     ]
     last = max(ends, default=0)
@@ -274,7 +274,7 @@ def suspicions_of_running_nodes(
     observers: tuple[NodeId, ...],
     subjects: Mapping[NodeId, SubjectOpinions],
     now: int,
-    mended: int,
+    healed_at: int,
 ) -> dict[NodeId, tuple[NodeId, ...]]:
     """Return a mapping from each suspected node to the peers that suspect it. Only masterless nodes
     that are in fact running are included.
@@ -301,7 +301,7 @@ def suspicions_of_running_nodes(
             accusers_by_node[name] = tuple(
                 other for other, b in accusing.items()
                 if ((b.epoch, b.incarnation) >= version or (b.epoch < node.epoch and other in mutual))
-                and not (mended and b.since < mended + STALE_GOSSIP_US)
+                and not (healed_at and b.since < healed_at + STALE_GOSSIP_US)
             )  # fmt: skip
     return accusers_by_node
 
@@ -309,13 +309,13 @@ def suspicions_of_running_nodes(
 def _groups_by_suspicion(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    doubts: Mapping[NodeId, tuple[NodeId, ...]],
+    suspicions: Mapping[NodeId, tuple[NodeId, ...]],
 ) -> tuple[tuple[NodeId, ...], ...]:
     """Return the groups of running nodes that suspect each other, largest first."""
-    if not any(a in doubts.get(b, ()) for a, by in doubts.items() for b in by):
+    if not any(a in suspicions.get(b, ()) for a, by in suspicions.items() for b in by):
         return ()
     cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers if nodes[name].beliefs}
-    for name, accusers in doubts.items():
+    for name, accusers in suspicions.items():
         for other in accusers:
             cut[other].add(name)
     return _sort_groups(connected_components(cut), list(cut))
@@ -421,15 +421,15 @@ def summarize_opinions(
     name: NodeId,
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    out: frozenset[NodeId] = frozenset(),
+    isolated: frozenset[NodeId] = frozenset(),
 ) -> SubjectOpinions:
     """Summarize the observers' opinions about one node.
 
-    The isolated observers in `out` are ignored when the newest opinion is determined.
+    The isolated observers in `isolated` are ignored when the newest opinion is determined.
     """
     others = tuple([other for other in observers if other != name])
     beliefs = [nodes[other].beliefs.get(name) for other in others]
-    return _summarize_opinions(name, nodes, others, beliefs, out)
+    return _summarize_opinions(name, nodes, others, beliefs, isolated)
 
 
 def _summarize_opinions(
@@ -437,7 +437,7 @@ def _summarize_opinions(
     nodes: Mapping[NodeId, NodeView],
     others: tuple[NodeId, ...],
     beliefs: Sequence[Belief | None],
-    out: frozenset[NodeId],
+    isolated: frozenset[NodeId],
 ) -> SubjectOpinions:
     """Summarize `beliefs`, which has one entry for each observer in `others`.
 
@@ -454,7 +454,7 @@ def _summarize_opinions(
         return SubjectOpinions(name, majority, count, count, majority, 0, (), accusers, 0)
     opinions = [None if b is None else (b.epoch, b.state) for b in beliefs]
     pairs = zip(others, beliefs, strict=True)
-    credible = [b for o, b in pairs if b is not None and o not in out] if out else known
+    credible = [b for o, b in pairs if b is not None and o not in isolated] if isolated else known
     latest = max(credible or known, key=_recency_key)
     newest = MemberOpinion(latest.epoch, latest.state)
     gone = newest.state >= REMOVED
@@ -468,7 +468,7 @@ def _summarize_opinions(
     # An observer can't be out of date for longer than its uptime. An isolated observer is out of
     # date only since its own opinion changed.
     stale_times = [
-        b.since if o in out and (b := nodes[o].beliefs.get(name)) else nodes[o].started_at
+        b.since if o in isolated and (b := nodes[o].beliefs.get(name)) else nodes[o].started_at
         for o in late
     ]
     since = max(min(adoption_times), min(stale_times)) if late else 0
@@ -552,14 +552,14 @@ def considered_dead_by(
     }  # fmt: skip
 
 
-def _accuses(node: NodeView, other: NodeView, least: MemberState) -> bool:
-    """Return whether `node` considers `other` to be in the state `least` or worse, such as suspect
+def _accuses(node: NodeView, other: NodeView, min_state: MemberState) -> bool:
+    """Return whether `node` considers `other` to be in the state `min_state` or worse, such as suspect
     or dead. Only opinions formed since `node` started count.
     """
     belief = node.beliefs.get(other.name)
     return (
         belief is not None
-        and least <= belief.state <= REMOVED
+        and min_state <= belief.state <= REMOVED
         and belief.epoch >= other.epoch
         and belief.since > node.started_at > 0
     )

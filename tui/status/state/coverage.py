@@ -48,38 +48,42 @@ def common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
     return max(rings, key=lambda ring: (votes[ring.digest], len(ring.members), ring.digest))
 
 
-def serves(node: NodeView, judged: Agreement) -> bool:
+def serves(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node is believed to be serving requests."""
     if node.process in ("gone", "paused") or node.mute:
         return False
-    if node.name in judged.doubts:
+    if node.name in membership.suspicions:
         return True
-    subject = judged.subjects.get(node.name)
+    subject = membership.subjects.get(node.name)
     if subject is None or subject.majority is None:
         return node.connected
     return 2 * subject.accusers <= subject.observers and subject.majority.state < MemberState.LEFT
 
 
 def partitions_by_replica_count(
-    nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int
+    nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
 ) -> tuple[int, ...]:
     """Return the number of partitions with 0, 1, ... N available replicas, or an empty tuple if
     there is no ring.
     """
-    return _COUNTS_BY_VIEW.of((nodes, judged), now, lambda: _count_served(nodes, judged, now))
+    return _COUNTS_BY_VIEW.of(
+        (nodes, membership), now, lambda: _count_served(nodes, membership, now)
+    )
 
 
-def _count_served(nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int) -> tuple[int, ...]:
+def _count_served(
+    nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
+) -> tuple[int, ...]:
     ring = common_ring(nodes, now)
     if ring is None:
         return ()
-    if judged.parted and not ring.led:
-        return _count_served_in_split(ring, nodes, judged)
+    if membership.network_groups and not ring.led:
+        return _count_served_in_split(ring, nodes, membership)
     up: list[int] = []
     missing: Counter[int] = Counter()
     for index, name in enumerate(ring.members):
         node = nodes.get(name)
-        up.append(1 if node is not None and serves(node, judged) else 0)
+        up.append(1 if node is not None and serves(node, membership) else 0)
         if node is not None and up[index]:
             incoming = (p for p in node.filling_partitions if p < len(ring.owners))
             missing.update(p for p in incoming if index in ring.owners[p])
@@ -107,20 +111,22 @@ def without_replica(ring: RingTable) -> list[NodeId]:
     return sorted({ring.members[owners[0]] for owners in ring.owners if len(owners) == 1})
 
 
-def shortfall(nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int) -> Shortfall | None:
+def shortfall(
+    nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
+) -> Shortfall | None:
     """Return the worst replica shortage, or None if there is no shortage or no ring.
 
     If partitions have masters, each partition is compared with its own number of owners, because
     masters can have different numbers of replicas.
     """
-    ring, counts = common_ring(nodes, now), partitions_by_replica_count(nodes, judged, now)
+    ring, counts = common_ring(nodes, now), partitions_by_replica_count(nodes, membership, now)
     if ring is None or not counts:
         return None
     if not ring.led:
         wanted = len(counts) - 1
         least = next((have for have, count in enumerate(counts) if count), wanted)
         return Shortfall(counts[least], least, wanted) if least < wanted else None
-    up = [(n := nodes.get(name)) is not None and serves(n, judged) for name in ring.members]
+    up = [(n := nodes.get(name)) is not None and serves(n, membership) for name in ring.members]
     filling = [frozenset(nodes[n].filling_partitions) if n in nodes else () for n in ring.members]
     if all(up) and not any(filling) and all(ring.owners):
         return None
@@ -138,7 +144,7 @@ def shortfall(nodes: Mapping[NodeId, NodeView], judged: Agreement, now: int) -> 
 
 
 def serving_members_by_side(
-    ring: RingTable, nodes: Mapping[NodeId, NodeView], judged: Agreement
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
 ) -> tuple[frozenset[int], ...]:
     """Return the serving nodes on each side of a network split. Nodes are identified by their index
     in the ring's member list.
@@ -147,21 +153,21 @@ def serving_members_by_side(
         frozenset(
             index
             for index, name in enumerate(ring.members)
-            if name in side and _serves_on_side(nodes[name], side, judged)
+            if name in side and _serves_on_side(nodes[name], side, membership)
         )
-        for side in judged.parted
+        for side in membership.network_groups
     )
 
 
-def _serves_on_side(node: NodeView, side: tuple[NodeId, ...], judged: Agreement) -> bool:
+def _serves_on_side(node: NodeView, side: tuple[NodeId, ...], membership: Agreement) -> bool:
     """Return whether a node serves requests on its side of a network split. A running node that is
     alone on its side counts as serving.
     """
     if node.process in ("gone", "paused"):
         return False
-    if node.name in judged.doubts:
+    if node.name in membership.suspicions:
         return True
-    subject = judged.seen_by(node.name)[node.name]
+    subject = membership.seen_by(node.name)[node.name]
     return len(side) == 1 or 2 * subject.accusers <= subject.observers
 
 
@@ -173,9 +179,9 @@ def side_with_most(owners: Sequence[int], groups: tuple[frozenset[int], ...]) ->
 
 
 def _count_served_in_split(
-    ring: RingTable, nodes: Mapping[NodeId, NodeView], judged: Agreement
+    ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
 ) -> tuple[int, ...]:
-    groups = serving_members_by_side(ring, nodes, judged)
+    groups = serving_members_by_side(ring, nodes, membership)
     filling = {
         index: frozenset(nodes[name].filling_partitions)
         for index, name in enumerate(ring.members)
@@ -289,7 +295,7 @@ class NodeState(Struct, frozen=True):
     """The state of one node, as the dashboard displays it."""
 
     word: StateName
-    said_by: int
+    agreeing: int
     """Number of live observers that share the majority opinion."""
     observers: int
     """Number of live observers that have an opinion, on all sides of a split."""
@@ -299,7 +305,7 @@ class NodeState(Struct, frozen=True):
     """
 
     @property
-    def said(self) -> str:
+    def label(self) -> str:
         """The label that the dashboard shows for this state."""
         return "cut off" if self.cut_off else self.word
 
@@ -309,7 +315,7 @@ class NodeState(Struct, frozen=True):
         return _ROLE["suspect" if self.cut_off and self.word == "alive" else self.word]
 
     @property
-    def well(self) -> bool:
+    def healthy(self) -> bool:
         """Whether the node is alive and can reach its peers."""
         return self.word == "alive" and not self.cut_off
 
@@ -337,29 +343,29 @@ def node_state(view: ClusterView, name: NodeId, now: int) -> NodeState:
 
 def node_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
     """Return the state of every node, in the order of the cluster view."""
-    judged = agreement(view, now)
-    return {name: state_of(node, judged, now) for name, node in view.nodes.items()}
+    membership = agreement(view, now)
+    return {name: state_of(node, membership, now) for name, node in view.nodes.items()}
 
 
-def state_of(node: NodeView, judged: Agreement, now: int) -> NodeState:
-    """Return the state to display for one node. `judged` is the precomputed comparison of all
+def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
+    """Return the state to display for one node. `membership` is the precomputed comparison of all
     nodes' member lists.
     """
-    state = _observed_state(node, judged, now)
-    alone = (node.name,) in judged.parted and node.name not in judged.apart
+    state = _observed_state(node, membership, now)
+    alone = (node.name,) in membership.network_groups and node.name not in membership.isolated
     return replace(state, cut_off=True) if alone else state
 
 
-def _observed_state(node: NodeView, judged: Agreement, now: int) -> NodeState:
-    subject = judged.seen_by(node.name)[node.name]
-    observer_count = judged.subjects[node.name].observers
-    if node.name in judged.apart:
+def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeState:
+    subject = membership.seen_by(node.name)[node.name]
+    observer_count = membership.subjects[node.name].observers
+    if node.name in membership.isolated:
         return NodeState("alive", 0, observer_count)
     if subject.majority is None:
-        return NodeState(_state_without_opinions(node, judged, now), 0, 0)
+        return NodeState(_state_without_opinions(node, membership, now), 0, 0)
     state = subject.majority.state
     label, count = _STATE_NAMES[state], subject.holders
-    if (override := _state_despite_stale_opinions(node, judged)) is not None:
+    if (override := _state_despite_stale_opinions(node, membership)) is not None:
         non_accusers = subject.observers - subject.accusers
         return NodeState(
             override, subject.accusers if override == "suspect" else non_accusers, observer_count
@@ -368,7 +374,7 @@ def _observed_state(node: NodeView, judged: Agreement, now: int) -> NodeState:
     if newest is not None and newest.epoch > subject.majority.epoch:
         return NodeState("joining", subject.observers - len(subject.late), observer_count)
     if state is MemberState.ALIVE:
-        suspicions = _count_credible_suspicions(subject, judged)
+        suspicions = _count_credible_suspicions(subject, membership)
         suspects = node.telling is None or node.telling.suspects
         if suspicions and (suspects or not is_live(node, now)):
             return NodeState("suspect", suspicions, observer_count)
@@ -386,13 +392,16 @@ def _observed_state(node: NodeView, judged: Agreement, now: int) -> NodeState:
     return NodeState(label, count, observer_count)
 
 
-def _state_despite_stale_opinions(node: NodeView, judged: Agreement) -> StateName | None:
+def _state_despite_stale_opinions(node: NodeView, membership: Agreement) -> StateName | None:
     """Return the state to display for a node that is running although its peers still consider it
     failed. Return None for any other node.
     """
-    if is_rejoining(node, judged):
+    if is_rejoining(node, membership):
         return "joining"
-    accusers, column = judged.doubts.get(node.name), judged.seen_by(node.name)[node.name]
+    accusers, column = (
+        membership.suspicions.get(node.name),
+        membership.seen_by(node.name)[node.name],
+    )
     if accusers is None or column.majority is None:
         return None
     if not accusers:
@@ -402,33 +411,33 @@ def _state_despite_stale_opinions(node: NodeView, judged: Agreement) -> StateNam
     return "suspect" if partly_reachable else None
 
 
-def is_rejoining(node: NodeView, judged: Agreement) -> bool:
+def is_rejoining(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node has restarted while its peers still report the failure of its previous
     process.
     """
-    majority = judged.seen_by(node.name)[node.name].majority
+    majority = membership.seen_by(node.name)[node.name].majority
     return (
         node.telling is None
-        and node.name in judged.observers
-        and node.name not in judged.doubts
+        and node.name in membership.observers
+        and node.name not in membership.suspicions
         and majority is not None
         and majority.epoch < node.epoch
         and MemberState.SUSPECT <= majority.state <= MemberState.REMOVED
     )
 
 
-def has_left(node: NodeView, judged: Agreement) -> bool:
+def has_left(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node has left the cluster gracefully and has not rejoined."""
     if node.departed:
         return True
-    subject = judged.subjects.get(node.name)
+    subject = membership.subjects.get(node.name)
     majority = subject.majority if subject else None
     return (
         majority is not None and majority.state is MemberState.LEFT and majority.epoch >= node.epoch
     )
 
 
-def _count_credible_suspicions(subject: SubjectOpinions, judged: Agreement) -> int:
+def _count_credible_suspicions(subject: SubjectOpinions, membership: Agreement) -> int:
     """Return the number of observers that consider a node suspect or dead.
 
     Observers that are themselves suspected by the majority don't count, because an isolated node
@@ -439,14 +448,14 @@ def _count_credible_suspicions(subject: SubjectOpinions, judged: Agreement) -> i
         return 0
     return sum(
         1
-        for other in judged.side_of(subject.name)
+        for other in membership.side_of(subject.name)
         if other != subject.name
         and other not in subject.late
-        and judged.state(other) is MemberState.ALIVE
+        and membership.state(other) is MemberState.ALIVE
     )
 
 
-def _state_without_opinions(node: NodeView, judged: Agreement, now: int) -> StateName:
+def _state_without_opinions(node: NodeView, membership: Agreement, now: int) -> StateName:
     """Return the state of a node that is in no live node's member list. The state is derived from
     the node's process status and its own reports.
     """
@@ -459,10 +468,10 @@ def _state_without_opinions(node: NodeView, judged: Agreement, now: int) -> Stat
         return "left"
     if not is_live(node, now):
         return "silent"
-    return "alive" if judged.observers == (node.name,) else "joining"
+    return "alive" if membership.observers == (node.name,) else "joining"
 
 
-def gone(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
+def gone(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
     """Return the nodes that are marked as dead or removed, or whose process has exited.
 
     Running nodes and nodes that left gracefully are excluded. The process state of an external node
@@ -471,11 +480,11 @@ def gone(view: ClusterView, judged: Agreement) -> tuple[NodeId, ...]:
     is_external = engine_info(view) is not None
     names: list[NodeId] = []
     for name, node in view.nodes.items():
-        state = judged.state(name)
+        state = membership.state(name)
         exited = (
             node.process == "gone" and bool(node.epoch) and not node.departed and not is_external
         )
-        if name in judged.doubts or is_rejoining(node, judged):
+        if name in membership.suspicions or is_rejoining(node, membership):
             # The node is running, so its accusers either can't reach it or are out of date.
             continue
         if state in (MemberState.DEAD, MemberState.REMOVED) or (

@@ -50,11 +50,11 @@ def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
 
 def leading_since(view: ClusterView, name: NodeId) -> int:
     """Return the time at which a node's current term as master began, or 0 if it is unknown."""
-    span = open_span(view.court.reigns, name)
+    span = open_span(view.court.terms, name)
     return span.began if span is not None else 0
 
 
 def last_mastership(view: ClusterView) -> MasterSpan | None:
     """Return the most recently ended period in which a node was master, or None if there is none."""
-    ended_spans = [span for span in view.court.reigns if span.ended]
+    ended_spans = [span for span in view.court.terms if span.ended]
     return max(ended_spans, key=lambda span: span.ended, default=None)

@@ -13,7 +13,7 @@ from tui.view.model import ClusterView
 _MATCHING: Final = Memo[dict[NodeId, int]](8)
 
 
-def matching_views(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
+def matching_views(view: ClusterView, membership: Agreement) -> dict[NodeId, int]:
     """Return, for each reporting node, how many other reporting nodes have the same view.
 
     A node counts as alive in its own view. In a split, only nodes on the same side can match.
@@ -21,26 +21,28 @@ def matching_views(view: ClusterView, judged: Agreement) -> dict[NodeId, int]:
 
     def count() -> dict[NodeId, int]:
         disputed = [
-            name for name, subject in judged.subjects.items() if subject.late or subject.accusers
+            name
+            for name, subject in membership.subjects.items()
+            if subject.late or subject.accusers
         ]
         rows = {
-            observer: tuple(_opinion(view, judged, observer, name) for name in disputed)
-            for observer in judged.observers
+            observer: tuple(_opinion(view, membership, observer, name) for name in disputed)
+            for observer in membership.observers
         }
         sizes = Counter(rows.values())
         return {observer: sizes[row] - 1 for observer, row in rows.items()}
 
-    return _MATCHING.get(judged, None, count)
+    return _MATCHING.get(membership, None, count)
 
 
 def _opinion(
-    view: ClusterView, judged: Agreement, observer: NodeId, name: NodeId
+    view: ClusterView, membership: Agreement, observer: NodeId, name: NodeId
 ) -> MemberOpinion | None:
     """Return the epoch and the state of member `name` according to the node `observer`. Return None
     if the member is unknown or no longer belongs to the cluster.
     """
     if observer == name:
-        newest = judged.subjects[name].newest
+        newest = membership.subjects[name].newest
         return MemberOpinion(newest.epoch if newest else 0, MemberState.ALIVE)
     belief = view.nodes[observer].beliefs.get(name)
     if belief is None or belief.state >= MemberState.REMOVED:
@@ -48,9 +50,11 @@ def _opinion(
     return MemberOpinion(belief.epoch, belief.state)
 
 
-def seen_alive_by(view: ClusterView, judged: Agreement, name: NodeId) -> tuple[int, int]:
+def seen_alive_by(view: ClusterView, membership: Agreement, name: NodeId) -> tuple[int, int]:
     """Return how many peers consider a node alive, as (count, total). Only peers that report to the
     dashboard are counted.
     """
-    beliefs = [view.nodes[other].beliefs.get(name) for other in judged.observers if other != name]
+    beliefs = [
+        view.nodes[other].beliefs.get(name) for other in membership.observers if other != name
+    ]
     return sum(b is not None and b.state is MemberState.ALIVE for b in beliefs), len(beliefs)

@@ -140,16 +140,16 @@ def availability(
     members are nodes of the cluster, all owners are considered up. During a network split, the
     result describes the side of the node `seen_from`, or by default the worst side.
     """
-    members, judged = frozenset(layout.members), agreement(view, now)
+    members, membership = frozenset(layout.members), agreement(view, now)
     if is_uninspected(view):
         return _availability(layout, members, ())._replace(is_known=False)
     if members.isdisjoint(view.nodes):
         return _availability(layout, members, ())
     idle = out_of_service(view)
-    views = _VIEWS.get(view, now, lambda: _distinct_views(view, judged))
+    views = _VIEWS.get(view, now, lambda: _distinct_views(view, membership))
     sides = [side for side in views if not members.isdisjoint(side)]
     if not sides:
-        up = frozenset(node.name for node in _as_replicas(view) if serves(node, judged))
+        up = frozenset(node.name for node in _as_replicas(view) if serves(node, membership))
         return _availability(layout, up - idle, ())
     chosen = [side for side in sides if seen_from in side] or sides
     states = (_availability(layout, views[side] - idle, side) for side in chosen)
@@ -172,18 +172,20 @@ _VIEWS: Final = Memo[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
 
 
 def _distinct_views(
-    view: ClusterView, judged: Agreement
+    view: ClusterView, membership: Agreement
 ) -> dict[tuple[NodeId, ...], frozenset[NodeId]]:
     """Group the live nodes by the peers that they can reach, and return those peers for each group.
 
     The result is empty unless a running node is cut off from some peer. A node that is only slow to
     respond to polls is reachable for every node that considers it alive.
     """
-    if not judged.parted and not any(judged.subjects[n].accusers for n in judged.observers):
+    if not membership.network_groups and not any(
+        membership.subjects[n].accusers for n in membership.observers
+    ):
         return {}
     running = {node.name for node in _as_replicas(view) if not node.mute and node.process != "gone"}
     groups: dict[frozenset[NodeId], list[NodeId]] = {}
-    for name in judged.observers:
+    for name in membership.observers:
         beliefs = view.nodes[name].beliefs.items()
         alive = (peer for peer, belief in beliefs if belief.state is MemberState.ALIVE)
         groups.setdefault(frozenset((name, *running.intersection(alive))), []).append(name)
@@ -216,7 +218,10 @@ def _is_internal(view: ClusterView, name: str) -> bool:
 
 def _wanted_names(view: ClusterView, name: str) -> list[str]:
     """Return `name`, followed by the names of the rings that the alarms concern."""
-    return [name, *(each for finding in view.troubles if finding.alarm for each in finding.rings)]
+    return [
+        name,
+        *(each for finding in view.troubles if finding.alarm for each in finding.rings),
+    ]
 
 
 def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
@@ -348,11 +353,11 @@ _PROCESS_LISTS: Final = Memo[ProcessList](4)
 
 
 def process_list(view: ClusterView, now: int) -> ProcessList:
-    judged, processes = agreement(view, now), view.observed.processes
+    membership, processes = agreement(view, now), view.observed.processes
     down = frozenset(
         name
         for name, node in view.nodes.items()
-        if not node.connected and not serves(node, judged) and not is_uninspected(view)
+        if not node.connected and not serves(node, membership) and not is_uninspected(view)
     )
     return _PROCESS_LISTS.get(processes, down, lambda: _process_list(processes, down))
 

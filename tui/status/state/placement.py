@@ -44,15 +44,15 @@ def quorums(view: ClusterView) -> tuple[int, int]:
     return next((pair for pair in reported if pair[0]), (0, 0))
 
 
-def ring_health(view: ClusterView, ring: RingTable, judged: Agreement) -> RingHealth:
+def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> RingHealth:
     """Rate the health of every partition by its available replicas, following the rules of
     `tui.status.state.coverage`.
     """
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
-    if judged.parted and not ring.led:
-        groups = serving_members_by_side(ring, view.nodes, judged)
+    if membership.network_groups and not ring.led:
+        groups = serving_members_by_side(ring, view.nodes, membership)
     else:
-        groups = (frozenset(index for index, node in nodes if serves(node, judged)),)
+        groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
     filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
     quorum = min(ring.replicas, quorums(view)[0] or ring.replicas // 2 + 1)
 

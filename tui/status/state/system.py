@@ -60,10 +60,10 @@ def has_suspect_state(view: ClusterView) -> bool:
     return engine is None or engine.suspects
 
 
-def reports(view: ClusterView, what: ReportedFigure) -> bool:
+def reports(view: ClusterView, metric: ReportedFigure) -> bool:
     """Return whether the cluster reports the given metric."""
     engine = engine_info(view)
-    return engine is None or what in engine.tells
+    return engine is None or metric in engine.metrics
 
 
 def first_poll_at(view: ClusterView) -> int:

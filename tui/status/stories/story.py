@@ -222,13 +222,13 @@ def _collect_effects(index: TraceIndex, root: Fact) -> list[Fact]:
     return list(facts.values())
 
 
-def _detection_facts(index: TraceIndex, about: NodeId, root: Fact) -> list[Fact]:
+def _detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
     """Return the missed probes and each node's membership changes for one failure detection.
 
     Indirect probes are included only for the first node that missed a probe, to keep the diagram
     readable.
     """
-    reports = _accusations(index, about, root)
+    reports = _accusations(index, subject, root)
     first: dict[tuple[NodeId, str], Fact] = {}
     for fact in reports:
         match fact.payload:
@@ -258,14 +258,14 @@ def _detection_facts(index: TraceIndex, about: NodeId, root: Fact) -> list[Fact]
     return list(facts.values())
 
 
-def _accusations(index: TraceIndex, about: NodeId, root: Fact) -> list[Fact]:
+def _accusations(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
     """Return the events in which peers report a node as unresponsive, suspect or dead, oldest
     first. Only events from the same failure as `root` are included.
     """
     reports = [
         fact
         for fact in index.accusations()
-        if abs(fact.at - root.at) <= EPISODE_US and accused(fact.payload) == about
+        if abs(fact.at - root.at) <= EPISODE_US and accused(fact.payload) == subject
     ]
     reports.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     position = next((i for i, fact in enumerate(reports) if fact.hlc >= root.hlc), 0)
@@ -320,7 +320,7 @@ def topic_of(story: Story) -> StoryTopic:
 
 
 def story_roots(
-    index: TraceIndex, now: int, count: int = BROWSABLE_MAX, only: StoryTopic | None = None
+    index: TraceIndex, now: int, count: int = BROWSABLE_MAX, topic: StoryTopic | None = None
 ) -> list[Fact]:
     """Return the first event of each of the latest traces up to `now`, newest first.
 
@@ -330,7 +330,7 @@ def story_roots(
     for fact in index.operations():
         if len(roots) >= count:
             break
-        if fact.at <= now and _is_about(fact, only) and not any(index.causes(fact)):
+        if fact.at <= now and _is_about(fact, topic) and not any(index.causes(fact)):
             roots.append(fact)
     accusations: dict[NodeId, Fact] = {}
     for fact in index.accusations():
@@ -343,19 +343,19 @@ def story_roots(
         ):
             accusations[subject] = fact
     roots += [fact for subject, fact in accusations.items()
-              if only is None or only == StoryTopic("accusation", subject)]  # fmt: skip
+              if topic is None or topic == StoryTopic("accusation", subject)]  # fmt: skip
     roots.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq), reverse=True)
     return roots
 
 
-def _is_about(fact: Fact, only: StoryTopic | None) -> bool:
-    if only is None:
+def _is_about(fact: Fact, topic: StoryTopic | None) -> bool:
+    if topic is None:
         return True
     payload = fact.payload
     return (
-        only.subject == "operation"
+        topic.subject == "operation"
         and isinstance(payload, OperationStarted)
-        and payload.key == only.name
+        and payload.key == topic.name
     )
 
 

@@ -41,7 +41,7 @@ class StoryEntry(NamedTuple):
 
 
 def story_entries(
-    index: TraceIndex, kept: KeptStories, now: int, current: Story | None
+    index: TraceIndex, retained: KeptStories, now: int, current: Story | None
 ) -> list[StoryEntry]:
     """Return the entries of the list of traces in display order.
 
@@ -49,26 +49,26 @@ def story_entries(
     """
     entries = [
         StoryEntry(_own_id(story), YOURS, operation_labels(operation_kind(story), story.key), "accent", story)
-        for story in kept.yours
+        for story in retained.user_operations
         if story.began <= now
     ]  # fmt: skip
     accused = current is not None and current.subject == "accusation"
-    detection = current if accused else kept.detection
+    detection = current if accused else retained.detection
     if detection is not None and detection.began <= now:
-        group = SPLIT if in_split(detection, kept) else _detection_group(detection)
+        group = SPLIT if in_split(detection, retained) else _detection_group(detection)
         entries.append(StoryEntry("detection", group, ("detection",), "gossip", detection))
-        same_node = kept.detection is not None and kept.detection.about == detection.about
-        if same_node and kept.first_hint is not None and kept.first_hint.began <= now:
-            entries.append(StoryEntry("hint", group, ("first hint",), "warn", kept.first_hint))
-    current_id = entry_id(current, kept) if current is not None else ""
+        same_node = retained.detection is not None and retained.detection.about == detection.about
+        if same_node and retained.first_hint is not None and retained.first_hint.began <= now:
+            entries.append(StoryEntry("hint", group, ("first hint",), "warn", retained.first_hint))
+    current_id = entry_id(current, retained) if current is not None else ""
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
-        if name == current_id or next(_roots(index, kept, name, now), None) is not None:
+        if name == current_id or next(_roots(index, retained, name, now), None) is not None:
             entries.append(StoryEntry(name, BACKGROUND, (label,), role))
     return entries
 
 
-def entry_id(story: Story, kept: KeptStories) -> str:
+def entry_id(story: Story, retained: KeptStories) -> str:
     """Return the ID of the list entry under which a trace appears."""
     match story.subject:
         case "accusation":
@@ -77,20 +77,22 @@ def entry_id(story: Story, kept: KeptStories) -> str:
             first = story.steps[0].fact.payload
             return first.kind if isinstance(first, MessageSent) else ""
         case "operation":
-            if any(_own_id(own) == _own_id(story) for own in kept.yours):
+            if any(_own_id(own) == _own_id(story) for own in retained.user_operations):
                 return _own_id(story)
-            if kept.first_hint is not None and kept.first_hint.root == story.root:
+            if retained.first_hint is not None and retained.first_hint.root == story.root:
                 return "hint"
             return "read" if operation_kind(story) == "get" else "write"
 
 
-def open_entry(index: TraceIndex, kept: KeptStories, entry: StoryEntry, now: int) -> Story | None:
+def open_entry(
+    index: TraceIndex, retained: KeptStories, entry: StoryEntry, now: int
+) -> Story | None:
     """Return the trace to show when the user selects a list entry. Return None if the trace buffer
     no longer has a matching trace.
     """
     if entry.story is not None:
         return entry.story
-    roots = _roots(index, kept, entry.id, now)
+    roots = _roots(index, retained, entry.id, now)
     if entry.id not in _EXCHANGES:
         return best_operation(index, roots, now)
     root = next(roots, None)
@@ -106,15 +108,15 @@ def _own_id(story: Story) -> str:
     return f"{operation_kind(story)} {story.key}"
 
 
-def _roots(index: TraceIndex, kept: KeptStories, name: str, now: int) -> Iterator[Fact]:
+def _roots(index: TraceIndex, retained: KeptStories, name: str, now: int) -> Iterator[Fact]:
     """Find the completed traces of one kind of background traffic. Yield the first event of each
     trace, newest first.
     """
     if name in _EXCHANGES:
         facts = index.openers(name)
     else:
-        own = {(operation_kind(story), story.key) for story in kept.yours}
-        first_hint = kept.first_hint.root if kept.first_hint is not None else None
+        own = {(operation_kind(story), story.key) for story in retained.user_operations}
+        first_hint = retained.first_hint.root if retained.first_hint is not None else None
         facts = (
             fact
             for fact in index.operations()

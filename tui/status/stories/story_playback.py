@@ -65,7 +65,7 @@ class KeptStories(Struct, frozen=True):
     """When the trace was last searched. Zero if it never was."""
     key: str = ""
     """The followed key at that time."""
-    yours: tuple[Story, ...] = ()
+    user_operations: tuple[Story, ...] = ()
     """The latest operation of each kind on the keys that the user has followed, oldest first."""
     detection: Story | None = None
     """The detection of the latest failure."""
@@ -87,29 +87,29 @@ _BEST: Final = Memo[Story](8)
 
 
 def refresh_stories(
-    kept: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
+    retained: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
 ) -> KeptStories:
     """Return the saved traces, updated to `now`. `key` is the key that the user follows, or an
     empty string.
     """
-    if speed is not None and speed != kept.speed:
-        kept = replace(kept, speed=speed)
-    recent = key == kept.key and 0 <= now - kept.at < REFRESH_US * min(1.0, kept.speed)
+    if speed is not None and speed != retained.speed:
+        retained = replace(retained, speed=speed)
+    recent = key == retained.key and 0 <= now - retained.at < REFRESH_US * min(1.0, retained.speed)
     # Facts can arrive while the clock is stopped, as in a paused simulation.
-    awaited = view.facts != kept.facts and (bool(key) or kept.playing is None)
-    if kept.at and recent and not awaited:
-        return kept
-    if not kept.at:
-        memo_key = (now // REFRESH_US, key, kept.speed)
-        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _search(kept, view, now, key))  # fmt: skip
-    return _search(kept, view, now, key)
+    awaited = view.facts != retained.facts and (bool(key) or retained.playing is None)
+    if retained.at and recent and not awaited:
+        return retained
+    if not retained.at:
+        memo_key = (now // REFRESH_US, key, retained.speed)
+        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _search(retained, view, now, key))  # fmt: skip
+    return _search(retained, view, now, key)
 
 
-def rows_played(kept: KeptStories, now: int) -> int:
+def rows_played(retained: KeptStories, now: int) -> int:
     """Return how many diagram rows the playback has reached. The number keeps growing after the
     last row.
     """
-    return int(max(0, now - kept.playing_since) / (ROW_US * kept.speed)) + 1
+    return int(max(0, now - retained.playing_since) / (ROW_US * retained.speed)) + 1
 
 
 def is_current(story: Story, view: ClusterView) -> bool:
@@ -136,21 +136,21 @@ def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
     return states == {MemberState.ALIVE}
 
 
-def in_split(story: Story, kept: KeptStories) -> bool:
+def in_split(story: Story, retained: KeptStories) -> bool:
     """Return whether a trace shows a failure detection that the latest network split caused."""
-    return story.subject == "accusation" and 0 < kept.split_at <= story.began
+    return story.subject == "accusation" and 0 < retained.split_at <= story.began
 
 
-def _search(kept: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
-    yours = kept.yours
+def _search(retained: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
+    yours = retained.user_operations
     if key:
-        searched = min(kept.at, now) - RECENT_US if key == kept.key else 0
+        searched = min(retained.at, now) - RECENT_US if key == retained.key else 0
         yours = _user_stories(yours, TraceIndex(view.trace, searched), now, key)
-    detection, first_hint = _failure_stories(kept, view, now)
-    playing, since = _next_playing(kept, yours, view, now, key)
+    detection, first_hint = _failure_stories(retained, view, now)
+    playing, since = _next_playing(retained, yours, view, now, key)
     split_at = _split_start(view, detection, now) if detection is not None else 0
     return KeptStories(
-        now, key, yours, detection, first_hint, playing, since, kept.speed, view.facts, split_at
+        now, key, yours, detection, first_hint, playing, since, retained.speed, view.facts, split_at
     )
 
 
@@ -192,15 +192,17 @@ def _user_stories(
 
 
 def _failure_stories(
-    kept: KeptStories, view: ClusterView, now: int
+    retained: KeptStories, view: ClusterView, now: int
 ) -> tuple[Story | None, Story | None]:
-    detection, first_hint = kept.detection, kept.first_hint
+    detection, first_hint = retained.detection, retained.first_hint
     accused_at = next(
         (mark.at for mark in reversed(view.marks) if mark.kind in ("suspect", "dead")), None
     )
     # Only a sample of the writes is traced, so the first hint can appear seconds after the failure.
     search_us = FRESH_US if first_hint is None else RECENT_US
-    if accused_at is None or (kept.at and kept.at - accused_at > search_us and now >= kept.at):
+    if accused_at is None or (
+        retained.at and retained.at - accused_at > search_us and now >= retained.at
+    ):
         return detection, first_hint
     index = TraceIndex(view.trace)
     roots = story_roots(index, now, 0)
@@ -243,7 +245,7 @@ def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
 
 
 def _next_playing(
-    kept: KeptStories, yours: tuple[Story, ...], view: ClusterView, now: int, key: str
+    retained: KeptStories, user_operations: tuple[Story, ...], view: ClusterView, now: int, key: str
 ) -> tuple[Story | None, int]:
     """Return the trace to replay and the start time of its playback.
 
@@ -251,24 +253,30 @@ def _next_playing(
     contradict the other panels.
     """
     changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
-    playing, since = kept.playing, kept.playing_since
-    running = playing is not None and since <= now < since + _play_time(playing, view) * kept.speed
+    playing, since = retained.playing, retained.playing_since
+    running = (
+        playing is not None and since <= now < since + _play_time(playing, view) * retained.speed
+    )
     shown_key = format_key(key.encode(errors="replace"))
-    own = [story for story in yours if story.key == shown_key and changed_at <= story.began <= now]
+    own = [
+        story
+        for story in user_operations
+        if story.key == shown_key and changed_at <= story.began <= now
+    ]
     if own:
-        known = {story.root for story in kept.yours}
+        known = {story.root for story in retained.user_operations}
         current = next((s for s in own if playing is not None and s.root == playing.root), None)
         if current is not None and running and own[-1].root in known:
             return current, since
         if own[-1].root not in known or current is None:
-            return own[-1], now if kept.at else now - (now - own[-1].began) % PLAY_US
+            return own[-1], now if retained.at else now - (now - own[-1].began) % PLAY_US
         return own[(own.index(current) + 1) % len(own)], now
     outdated = playing is None or (
         playing.began < changed_at and since < changed_at + _AFTER_CHANGE_US
     )
     if running and not outdated:
         return playing, since
-    since = now if kept.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
+    since = now if retained.at else max(now // PLAY_US * PLAY_US, changed_at + _AFTER_CHANGE_US)
     earliest, latest = max(changed_at, since - RECENT_US), since - SETTLED_US
     index = TraceIndex(view.trace, earliest)
     recent = (fact for fact in index.operations() if earliest <= fact.at <= latest)

@@ -71,72 +71,80 @@ ZOOM_LEAST: Final = 5
 
 
 def keep_stories(
-    look: StorySelection, view: ClusterView, now: int, followed_key: str, speed: float | None = None
+    selection: StorySelection,
+    view: ClusterView,
+    now: int,
+    followed_key: str,
+    speed: float | None = None,
 ) -> StorySelection:
     """Update the saved traces. The dashboard calls this before it draws a frame.
 
     `speed` is the speed of a simulation, and None keeps the previous value.
     """
-    kept = refresh_stories(look.kept, view, now, followed_key, speed)
-    return look if kept is look.kept else replace(look, kept=kept)
+    kept = refresh_stories(selection.kept, view, now, followed_key, speed)
+    return selection if kept is selection.kept else replace(selection, kept=kept)
 
 
 def after_story_key(
-    look: StorySelection, action: Action, view: ClusterView, now: int
+    selection: StorySelection, action: Action, view: ClusterView, now: int
 ) -> StorySelection | None:
     """Apply a keyboard shortcut to the Messages tab, and return the new selection. Return None if
     the tab doesn't handle the shortcut.
     """
     match action:
         case "next_node" | "previous_node":
-            move = select_adjacent_step if look.true_scale else _select_adjacent_row
-            return move(view, now, look, 1 if action == "next_node" else -1)
+            move = select_adjacent_step if selection.true_scale else _select_adjacent_row
+            return move(view, now, selection, 1 if action == "next_node" else -1)
         case "right" | "left":
-            move = select_causal_step if look.true_scale else _select_adjacent_entry
-            return move(view, now, look, 1 if action == "right" else -1)
+            move = select_causal_step if selection.true_scale else _select_adjacent_entry
+            return move(view, now, selection, 1 if action == "right" else -1)
         case "older" | "newer":
-            return select_adjacent_story(view, now, look, 1 if action == "newer" else -1)
+            return select_adjacent_story(view, now, selection, 1 if action == "newer" else -1)
         case "only":
-            return toggle_story_filter(view, now, look)
-        case "zoom" if look.true_scale:
-            zoomed = zoom_in(view, now, look)
+            return toggle_story_filter(view, now, selection)
+        case "zoom" if selection.true_scale:
+            zoomed = zoom_in(view, now, selection)
             return replace(zoomed, true_scale=zoomed.zoom > 0)
         case "zoom":
-            return replace(pin_story(view, now, look), true_scale=True)
+            return replace(pin_story(view, now, selection), true_scale=True)
         case "gossip":
-            return replace(look, gossip=not (look.gossip and look.true_scale), true_scale=True)
+            return replace(
+                selection, gossip=not (selection.gossip and selection.true_scale), true_scale=True
+            )
         case "turn":
-            return replace(look, turned=not (look.turned and look.true_scale), true_scale=True)
+            return replace(
+                selection, turned=not (selection.turned and selection.true_scale), true_scale=True
+            )
         case "back":
-            return undo_selection(look)
+            return undo_selection(selection)
         case _:
             return None
 
 
 def after_story_click(
-    look: StorySelection, target: str, view: ClusterView
+    selection: StorySelection, target: str, view: ClusterView
 ) -> StorySelection | None:
     """Apply a mouse click to the Messages tab, and return the new selection. Return None if the
     click was not on a trace or a step.
     """
-    now = max(view.at, look.kept.at)
+    now = max(view.at, selection.kept.at)
     if target.startswith(ROW_TARGET):
-        story = displayed_story(view, now, look)
+        story = displayed_story(view, now, selection)
         row = int(target.removeprefix(ROW_TARGET))
-        return look if story is None else _select_row(view, look, story, row)
+        return selection if story is None else _select_row(view, selection, story, row)
     if not target.startswith(STORY_TARGET):
         return None
-    index, kept = TraceIndex(view.trace), _kept(view, now, look)
-    for entry in story_entries(index, kept, now, look.story):
+    index, kept = TraceIndex(view.trace), _kept(view, now, selection)
+    for entry in story_entries(index, kept, now, selection.story):
         if STORY_TARGET + entry.id == target and (story := open_entry(index, kept, entry, now)):
-            return replace(look, story=story, step=None, only=None)
-    return look
+            return replace(selection, story=story, step=None, only=None)
+    return selection
 
 
-def selected_row(diagram: SequenceDiagram, look: StorySelection) -> int | None:
+def selected_row(diagram: SequenceDiagram, selection: StorySelection) -> int | None:
     """Return the index of the selected row, or None if the selected step has no row."""
-    rows = [index for index, row in enumerate(diagram.rows) if row.fact.id == look.step]
-    return look.row if look.row in rows else next(iter(rows), None)
+    rows = [index for index, row in enumerate(diagram.rows) if row.fact.id == selection.step]
+    return selection.row if selection.row in rows else next(iter(rows), None)
 
 
 def _select_row(
@@ -183,68 +191,70 @@ def _select_adjacent_entry(
     return selection
 
 
-def undo_selection(look: StorySelection) -> StorySelection | None:
+def undo_selection(selection: StorySelection) -> StorySelection | None:
     """Go back one level in the Messages tab, and return the new selection.
 
     Successive calls close the time-scaled diagram, unpin the trace, and clear the filter. Return
     None if there is nothing to undo.
     """
-    if look.true_scale:
-        return replace(look, true_scale=False, zoom=0)
-    if look.story is not None or look.step is not None:
-        return replace(look, story=None, step=None, row=0)
-    return replace(look, only=None, zoom=0) if look.only or look.zoom else None
+    if selection.true_scale:
+        return replace(selection, true_scale=False, zoom=0)
+    if selection.story is not None or selection.step is not None:
+        return replace(selection, story=None, step=None, row=0)
+    return replace(selection, only=None, zoom=0) if selection.only or selection.zoom else None
 
 
-def toggle_story_filter(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+def toggle_story_filter(view: ClusterView, now: int, selection: StorySelection) -> StorySelection:
     """Switch the trace filter on or off. The filter shows only traces about the same key or node as
     the displayed trace.
     """
-    if look.only is not None:
-        return replace(look, only=None)
-    story = displayed_story(view, now, look)
+    if selection.only is not None:
+        return replace(selection, only=None)
+    story = displayed_story(view, now, selection)
     if story is None or story.subject == "exchange":
-        return look
-    return replace(look, only=topic_of(story))
+        return selection
+    return replace(selection, only=topic_of(story))
 
 
-def zoom_in(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+def zoom_in(view: ClusterView, now: int, selection: StorySelection) -> StorySelection:
     """Pin the displayed trace and zoom in on the selected step. After the last zoom level, zoom
     out.
     """
-    story = displayed_story(view, now, look)
+    story = displayed_story(view, now, selection)
     if story is None:
-        return look
-    zoom = (look.zoom + 1) % ZOOMS
+        return selection
+    zoom = (selection.zoom + 1) % ZOOMS
     if len(story.steps) // ZOOM**zoom < ZOOM_LEAST and zoom > 1:
         zoom = 0
-    step = look.step or (story.steps[0].id if zoom else None)
-    return replace(look, story=story, step=step, zoom=zoom)
+    step = selection.step or (story.steps[0].id if zoom else None)
+    return replace(selection, story=story, step=step, zoom=zoom)
 
 
-def visible_step_range(story: Story, look: StorySelection, most: int = 0) -> tuple[int, int]:
-    """Return the range of a trace's steps that is visible at the current zoom level. If `most` is
+def visible_step_range(story: Story, selection: StorySelection, limit: int = 0) -> tuple[int, int]:
+    """Return the range of a trace's steps that is visible at the current zoom level. If `limit` is
     nonzero, the range has at most that many steps.
     """
     count = len(story.steps)
-    wanted = max(ZOOM_LEAST, count // ZOOM**look.zoom) if look.zoom else count
-    wanted = min(wanted, count, most or count)
+    wanted = max(ZOOM_LEAST, count // ZOOM**selection.zoom) if selection.zoom else count
+    wanted = min(wanted, count, limit or count)
     names = [step.id for step in story.steps]
-    position = names.index(look.step) if look.step is not None and look.step in names else 0
+    position = (
+        names.index(selection.step) if selection.step is not None and selection.step in names else 0
+    )
     first = min(max(0, position - wanted // 2), count - wanted)
     return first, first + wanted
 
 
-def displayed_story(view: ClusterView, now: int, look: StorySelection) -> Story | None:
+def displayed_story(view: ClusterView, now: int, selection: StorySelection) -> Story | None:
     """Return the trace to draw. A pinned trace is extended with the events that have arrived since
     it was selected.
     """
     index = TraceIndex(view.trace)
-    story = look.story
+    story = selection.story
     if story is None or story.began > now:
-        if look.only is not None:
-            return _latest(index, _kept(view, now, look), now, look.only)
-        return _most_relevant(view, _kept(view, now, look), now) or default_story(index, now)
+        if selection.only is not None:
+            return _latest(index, _kept(view, now, selection), now, selection.only)
+        return _most_relevant(view, _kept(view, now, selection), now) or default_story(index, now)
     root = index.fact(story.root)
     if root is None:
         return story
@@ -257,67 +267,67 @@ def _kept(view: ClusterView, now: int, selection: StorySelection) -> KeptStories
     return refresh_stories(selection.kept, view, now, selection.kept.key)
 
 
-def _most_relevant(view: ClusterView, kept: KeptStories, now: int) -> Story | None:
+def _most_relevant(view: ClusterView, retained: KeptStories, now: int) -> Story | None:
     """Return the trace of the user's last operation or of a recent failure, whichever is newer.
 
     If there is neither, return the trace that is being replayed.
     """
-    stories = [story for story in kept.yours if story.began <= now]
-    detection = kept.detection
+    stories = [story for story in retained.user_operations if story.began <= now]
+    detection = retained.detection
     if detection and 0 <= now - detection.began < FRESH_US and not is_refuted(detection, view, now):
         stories.append(detection)
-    return max(stories, key=lambda story: story.began, default=kept.playing)
+    return max(stories, key=lambda story: story.began, default=retained.playing)
 
 
-def pin_story(view: ClusterView, now: int, look: StorySelection) -> StorySelection:
+def pin_story(view: ClusterView, now: int, selection: StorySelection) -> StorySelection:
     """Return a selection in which the displayed trace is pinned, so that newer traffic doesn't
     replace it.
     """
-    return replace(look, story=displayed_story(view, now, look))
+    return replace(selection, story=displayed_story(view, now, selection))
 
 
 def select_adjacent_step(
-    view: ClusterView, now: int, look: StorySelection, step: int
+    view: ClusterView, now: int, selection: StorySelection, step: int
 ) -> StorySelection:
     """Select the next (1) or previous (-1) step in the time-scaled diagram of a trace. The
     selection wraps around at the ends.
     """
-    story = displayed_story(view, now, look)
+    story = displayed_story(view, now, selection)
     if story is None:
-        return look
+        return selection
     names = [story_step.id for story_step in story.steps]
-    if look.step is not None and look.step in names:
-        position = (names.index(look.step) + step) % len(names)
+    if selection.step is not None and selection.step in names:
+        position = (names.index(selection.step) + step) % len(names)
     else:
         position = 0 if step > 0 else -1
-    return replace(look, story=story, step=names[position])
+    return replace(selection, story=story, step=names[position])
 
 
 def select_causal_step(
-    view: ClusterView, now: int, look: StorySelection, step: int
+    view: ClusterView, now: int, selection: StorySelection, step: int
 ) -> StorySelection:
     """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
-    story = displayed_story(view, now, look)
-    current = story.step(look.step) if story is not None else None
+    story = displayed_story(view, now, selection)
+    current = story.step(selection.step) if story is not None else None
     if story is None or current is None:
-        return select_adjacent_step(view, now, look, step)
+        return select_adjacent_step(view, now, selection, step)
     if step > 0:
         links = [story_step.id for story_step in story.steps if current.id in story_step.causes]
     else:
         known = {story_step.id for story_step in story.steps}
         links = [cause for cause in current.causes if cause in known][-1:]
-    return replace(look, story=story, step=links[0] if links else current.id)
+    return replace(selection, story=story, step=links[0] if links else current.id)
 
 
 def select_adjacent_story(
-    view: ClusterView, now: int, look: StorySelection, step: int
+    view: ClusterView, now: int, selection: StorySelection, step: int
 ) -> StorySelection:
     """Select the trace that began after (1) or before (-1) the displayed trace."""
     index = TraceIndex(view.trace)
-    story = displayed_story(view, now, look)
-    roots = _filtered_roots(index, now, look.only)[::-1]
+    story = displayed_story(view, now, selection)
+    roots = _filtered_roots(index, now, selection.only)[::-1]
     if not roots:
-        return look
+        return selection
     names = [fact.id for fact in roots]
     if story is None:
         position = len(roots) - 1
@@ -326,17 +336,17 @@ def select_adjacent_story(
     else:
         position = sum(root.at < story.began for root in roots) + min(0, step)
     root = roots[min(max(0, position), len(roots) - 1)]
-    return replace(look, story=build_story(index, root, now), step=None)
+    return replace(selection, story=build_story(index, root, now), step=None)
 
 
-def _filtered_roots(index: TraceIndex, now: int, only: StoryTopic | None) -> list[Fact]:
+def _filtered_roots(index: TraceIndex, now: int, topic: StoryTopic | None) -> list[Fact]:
     """Return the first event of each trace that matches the filter, newest first."""
-    return story_roots(index, now) if only is None else story_roots(index, now, ONLY_MAX, only)
+    return story_roots(index, now) if topic is None else story_roots(index, now, ONLY_MAX, topic)
 
 
-def _latest(index: TraceIndex, kept: KeptStories, now: int, only: StoryTopic) -> Story | None:
+def _latest(index: TraceIndex, retained: KeptStories, now: int, topic: StoryTopic) -> Story | None:
     """Return the latest complete trace that matches the filter."""
-    if roots := _filtered_roots(index, now - SETTLED_US, only):
+    if roots := _filtered_roots(index, now - SETTLED_US, topic):
         return build_story(index, roots[0], now)
-    stories = (*reversed(kept.yours), kept.detection)
-    return next((s for s in stories if s and s.began <= now and topic_of(s) == only), None)
+    stories = (*reversed(retained.user_operations), retained.detection)
+    return next((s for s in stories if s and s.began <= now and topic_of(s) == topic), None)

@@ -234,11 +234,13 @@ def message_counts_text(story: Story) -> str:
     return "   ".join(f"{name} {count}" for name, count in totals.items())
 
 
-def hidden_messages_text(index: TraceIndex, story: Story, also: Set[FactId] = frozenset()) -> str:
+def hidden_messages_text(
+    index: TraceIndex, story: Story, shown_ids: Set[FactId] = frozenset()
+) -> str:
     """Describe the unrelated messages that a trace diagram omits, with a count for each category.
-    Messages in `also` are not counted.
+    Messages in `shown_ids` are not counted.
     """
-    drawn = {step.id for step in story.steps} | also
+    drawn = {step.id for step in story.steps} | shown_ids
     last = max(step.fact.at for step in story.steps)
     totals: Counter[str] = Counter()
     for fact in index.between(story.began, last):

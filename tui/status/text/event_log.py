@@ -111,12 +111,12 @@ CUT_OFF: Final = " cut off"
 SPLIT: Final = "the cluster is split"
 
 
-def clock_text(whose: str, ahead_us: int) -> Phrase:
+def clock_text(owner: str, offset_us: int) -> Phrase:
     """Describe a clock offset, such as "n3's clock is 30 days ahead"."""
-    if not ahead_us:
-        return Phrase(f"{whose} clock is correct again", "good")
-    direction = "ahead" if ahead_us > 0 else "behind"
-    return Phrase(f"{whose} clock is {duration(abs(ahead_us))} {direction}", "warn")
+    if not offset_us:
+        return Phrase(f"{owner} clock is correct again", "good")
+    direction = "ahead" if offset_us > 0 else "behind"
+    return Phrase(f"{owner} clock is {duration(abs(offset_us))} {direction}", "warn")
 
 
 def cut_off_text(names: Sequence[NodeId]) -> str:

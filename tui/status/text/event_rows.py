@@ -106,11 +106,11 @@ _IMPORTANT: Final = frozenset(
 )
 
 
-def line_sentence(line: EventLine, *, own: bool = False) -> str:
-    """Format an event log line as a complete sentence. If `own` is true, injected faults are
+def line_sentence(line: EventLine, *, by_user: bool = False) -> str:
+    """Format an event log line as a complete sentence. If `by_user` is true, injected faults are
     attributed to the user ("You killed n4").
     """
-    if own and line.kind in _OWN_ACTIONS:
+    if by_user and line.kind in _OWN_ACTIONS:
         return _OWN_ACTIONS[line.kind].format(line.subject)
     if line.node in (LAB, OBSERVER):
         return line.text
@@ -121,7 +121,7 @@ def merge_lines(
     lines: Iterable[EventLine],
     nodes: Collection[NodeId],
     *,
-    own: bool = False,
+    by_user: bool = False,
     sampled: bool = False,
 ) -> list[EventRow]:
     """Merge chronologically ordered log lines into rows. Each row takes the position of its first
@@ -131,7 +131,7 @@ def merge_lines(
     are labelled accordingly.
     """
     groups = _merge_subjects(_merge_reporters(lines))
-    return [EventRow(tuple(group), _sentences(group, nodes, own, sampled)) for group in groups]
+    return [EventRow(tuple(group), _sentences(group, nodes, by_user, sampled)) for group in groups]
 
 
 def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
@@ -186,10 +186,10 @@ def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
 
 
 def _sentences(
-    lines: Sequence[EventLine], nodes: Collection[NodeId], own: bool, sampled: bool
+    lines: Sequence[EventLine], nodes: Collection[NodeId], by_user: bool, sampled: bool
 ) -> tuple[str, ...]:
     first = lines[0]
-    alone = (line_sentence(first, own=own),) if len(lines) == 1 else ()
+    alone = (line_sentence(first, by_user=by_user),) if len(lines) == 1 else ()
     summary = _SUMMARIES.get(first.kind)
     if summary is None or (first.kind == "follows" and not first.subject):
         return alone
@@ -205,12 +205,12 @@ def _sentences(
     )
     count = _NUMBER_WORDS.get(len(reporters), f"{len(reporters):,}")
 
-    def reporter_names(most: int) -> str:
+    def reporter_names(limit: int) -> str:
         if everyone:
             return f"All {count}"
-        if sampled and len(reporters) > most:
+        if sampled and len(reporters) > limit:
             return f"{len(reporters):,} sampled nodes"
-        return joined(reporters, most)
+        return joined(reporters, limit)
 
     texts = (
         template.format(

@@ -40,26 +40,26 @@ UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
 }
 
 
-def unavailable_reason(view: ClusterView, what: ReportedFigure) -> str:
+def unavailable_reason(view: ClusterView, metric: ReportedFigure) -> str:
     """Return a sentence that explains why a metric is unavailable, or an empty string if it is
     available.
     """
     engine = engine_info(view)
-    if engine is None or what in engine.tells or (what == "ring" and view.observed.rings):
+    if engine is None or metric in engine.metrics or (metric == "ring" and view.observed.rings):
         return ""
     subcodes = traits_of(view.nodes).empty_subcodes
-    if what == "ring" and (empty := [t for t in view.troubles if t.subcode in subcodes]):
+    if metric == "ring" and (empty := [t for t in view.troubles if t.subcode in subcodes]):
         return f"{empty[0].impact}."
-    if what == "messages" and view.observed.links:
+    if metric == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."
-    return UNAVAILABLE_REASONS[what].format(engine.engine)
+    return UNAVAILABLE_REASONS[metric].format(engine.engine)
 
 
-def trouble_text(trouble: Finding, age: str = "") -> str:
+def trouble_text(finding: Finding, age: str = "") -> str:
     """Describe a finding without a final period, such as "Every query is refused (12 s): slot 7 has
     no owner".
     """
-    return describe(trouble, age)
+    return describe(finding, age)
 
 
 JOIN_DATA: Final = "to join the data"
@@ -71,7 +71,7 @@ def remedies(view: ClusterView, *, split: bool) -> list[tuple[str, str]]:
     action) pairs.
     """
     engine = engine_info(view)
-    reconnect_steps = [*engine.mends] if split and engine is not None else []
+    reconnect_steps = [*engine.recovery_notes] if split and engine is not None else []
     return [*reconnect_steps, *((JOIN_DATA, finding.detail) for finding in diverged_data(view))]
 
 

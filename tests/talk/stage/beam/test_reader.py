@@ -74,7 +74,7 @@ class Told:
 
     def served(self) -> int:
         found = check_rooms(self.view, self.now)
-        return found.total - len(found.twice) - len(found.failed) - len(found.waiting)
+        return found.total - len(found.duplicated) - len(found.failed) - len(found.waiting)
 
 
 def up() -> Told:
@@ -102,7 +102,7 @@ def test_room_counts_create_no_extra_node() -> None:
 def test_surviving_duplicate_serves_the_room() -> None:
     told = up()
     told.say("runs n1 room-7")
-    assert len(check_rooms(told.view, told.now).twice) == 1
+    assert len(check_rooms(told.view, told.now).duplicated) == 1
     told.say(f"runs n2 {' '.join(room for room in TWELVE if room != 'room-7')}")
     assert told.served() == 12
 

@@ -147,7 +147,10 @@ async def test_two_unconnected_members_depend_on_the_third() -> None:
     seen = await scenarios.missing_link.last()
     seen.expect("no-spare/depends-on-member", "n2")
     assert (seen.codes, seen.finding.clients_served) == (["no-spare", "links-missing"], True)
-    assert (seen.view.troubles[1].subcode, seen.view.troubles[1].nodes) == ("no-link", (N1, N3))
+    assert (seen.view.troubles[1].subcode, seen.view.troubles[1].nodes) == (
+        "no-link",
+        (N1, N3),
+    )
 
 
 async def test_member_that_waits_for_a_majority_needs_no_start() -> None:

@@ -237,7 +237,7 @@ def test_a_split_never_counts_as_agreement() -> None:
     for at in range(KILLED, split_story()[-1].at, 500 * MS):
         scene = scene_at(at, split_story)
         assert all(len(claim.brief) <= 34 for claim in claims(scene))
-        if agreement(scene.view, scene.now).parted:
+        if agreement(scene.view, scene.now).network_groups:
             splits += 1
             assert [c.mark for c in claims(scene) if "membership" in c.text] == ["no"]
     assert splits

@@ -165,10 +165,10 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
 def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> None:
     """The previous master is either cut off with n1 and n2, or it stays on the other side."""
     scene = scene_at(KILLED + 5 * SECOND, two_masters)
-    old, new = scene.view.court.reigns
+    old, new = scene.view.court.terms
     elected = NodeId("n3" if previous == "n1" else "n1")
     reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
-    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, reigns=reigns)))
+    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, terms=reigns)))
     assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
     for incident in scene.view.incidents:
         (stage,) = (each for each in stages_of(scene, incident) if each.name == "promoted")

@@ -121,9 +121,9 @@ def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() ->
     frame = paint(scene("calm"), 120, 36)
     view = view_at(CALM, fallen)
     for room in view.rooms.by_name.values():
-        assert f"● {room.name} " in lane(frame, room.places[0].node)
+        assert f"● {room.name} " in lane(frame, room.instances[0].node)
     small = paint(scene("calm"), 80, 24)
-    held = view.rooms.held
+    held = view.rooms.instance_counts
     for name in view.nodes:
         assert (
             lane(small, name).count("●") == held[name] + 1
@@ -145,7 +145,7 @@ def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
 
     cells = [RoomCell(n, f"room-{n}", "serving") for n in range(most)]
     grain = room_detail({N4: cells}, 70, rows)
-    assert -(-most // grain.heap) <= 70 // grain.cell * rows
+    assert -(-most // grain.rooms_per_mark) <= 70 // grain.cell * rows
 
 
 @pytest.mark.slow
@@ -154,7 +154,7 @@ def test_a_dead_nodes_lane_empties_into_the_others() -> None:
         judged = agreement(view_at(at, fallen), at)
         return sum(c.mark == "orphan" for c in lanes(view_at(at, fallen), at, judged)[N4])
 
-    before = view_at(CALM, fallen).rooms.held[N4]
+    before = view_at(CALM, fallen).rooms.instance_counts[N4]
     counted = [left(at) for at in range(KILLED + 10 * MS, HOME_AGAIN, 50 * MS)]
     assert counted[0] == before
     assert counted[-1] == 0
@@ -164,7 +164,7 @@ def test_a_dead_nodes_lane_empties_into_the_others() -> None:
 
 def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
     gone = view_at(EMPTYING, fallen)
-    flight = gone.rooms.flights["room-6"]
+    flight = gone.rooms.latest_moves["room-6"]
     for at, marks in (
         (EMPTYING, ("left", "arrived")),
         (flight.ended + LINGER_US, ("", "serving")),
@@ -190,10 +190,10 @@ def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
 def test_rooms_that_run_twice_are_marked_in_both_lanes() -> None:
     view = view_at(TWINS, twins)
     frame = paint(scene("twins", room=""), 120, 36)
-    double = [r for r in view.rooms.by_name.values() if len(r.places) == 2]
+    double = [r for r in view.rooms.by_name.values() if len(r.instances) == 2]
     assert len(double) > 4
     for room in double:
-        for place in room.places:
+        for place in room.instances:
             assert f"2 {room.name} " in lane(frame, place.node)
     assert " 2 room" not in text(paint(scene_at(HEALED, twins), 120, 36))
 
@@ -224,7 +224,7 @@ def test_a_wide_terminal_lists_every_room_and_marks_duplicates() -> None:
         line[2:].split()[0]: line[:56] for line in frame.lines() if line[2:].startswith("room-")
     }
     for room in view_at(TWINS, twins).rooms.by_name.values():
-        assert ("duplicate" in rows[room.name]) == (len(room.places) == 2)
+        assert ("duplicate" in rows[room.name]) == (len(room.instances) == 2)
 
 
 def test_no_node_has_its_own_colour() -> None:
@@ -239,7 +239,7 @@ def test_right_and_left_cycle_through_the_rooms_of_all_lanes() -> None:
     view = view_at(CALM, fallen)
     selection = after_key(Selection(screen="rooms", selected=NodeId("n2")), "right", view, CALM)
     first = selection.room
-    assert view.rooms.by_name[first].places[0].node == "n2"
+    assert view.rooms.by_name[first].instances[0].node == "n2"
     seen = [first]
     for _ in range(39):
         selection = after_key(selection, "right", view, CALM)
@@ -329,8 +329,8 @@ def test_unknown_start_time_is_not_drawn_as_a_duration(state: str, has_instance:
     calm = scene("calm")
     rooms = calm.view.rooms
     room = rooms.by_name[calm.room]
-    places = (replace(room.places[0], state=state, since=0),) if has_instance else ()
-    by_name = {room.name: replace(room, places=places, since=0)}
+    places = (replace(room.instances[0], state=state, since=0),) if has_instance else ()
+    by_name = {room.name: replace(room, instances=places, since=0)}
     view = replace(calm.view, rooms=replace(rooms, by_name=by_name))
     for size in SIZES:
         for selected in (room.name, ""):

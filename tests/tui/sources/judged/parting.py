@@ -18,7 +18,7 @@ Links = set[frozenset[NodeId]]
 WHOLE: Links = {frozenset((A, B)), frozenset((A, C)), frozenset((B, C))}
 PARTED: Links = set()
 HALVES: Links = {frozenset((B, C))}
-TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, mends=RECOVERY_NOTES)
+TELLING = EngineInfo("Erlang", 250_000, ("memory",), suspects=False, recovery_notes=RECOVERY_NOTES)
 
 
 class Parting:

@@ -188,7 +188,7 @@ def test_flaps_faults_transfers_and_differences_are_shown() -> None:
 def test_room_count_is_shown() -> None:
     landlord = settled(40)
     view = fold(ClusterView(), landlord.sorted())
-    count = view.rooms.held[N5]
+    count = view.rooms.instance_counts[N5]
     shown = text(paint(Scene(view, view.at, selected=N5), 120, 36))
     assert f"{count} rooms" in shown
 

@@ -39,7 +39,7 @@ def test_recovery_is_no_warning_if_its_rooms_already_run_elsewhere() -> None:
     view = fold(ClusterView(), teller.sorted())
     (recovery,) = view.rooms.recoveries
     assert not recovery.ended
-    assert check_rooms(view, view.at).well
+    assert check_rooms(view, view.at).healthy
     assert room_clauses(view, view.at) == []
 
 

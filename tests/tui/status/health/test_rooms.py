@@ -118,7 +118,7 @@ def test_burst_is_one_line_with_a_count(kind: BurstKind) -> None:
 
 def test_each_room_runs_once_after_a_heal() -> None:
     assert figures(shown_text(verdict(view_at(HEALED, twins), HEALED), "rooms-well")) == ["40"]
-    assert check_rooms(view_at(HEALED, twins), HEALED).well
+    assert check_rooms(view_at(HEALED, twins), HEALED).healthy
 
 
 def test_cluster_without_rooms_has_no_room_findings() -> None:
@@ -132,7 +132,7 @@ def test_stopped_or_paused_node_runs_no_duplicate_room() -> None:
     for state in ("gone", "paused"):
         seen = ProcessObserved(N1, state, 1, Address(""))
         away = fold(view, [Fact(LAB, START, 99_999, view.at, view.at, seen)])
-        assert not check_rooms(away, away.at).twice
+        assert not check_rooms(away, away.at).duplicated
 
 
 def test_waiting_room_escalates_from_good_to_warn_to_bad() -> None:
@@ -193,11 +193,11 @@ def test_a_room_belongs_to_the_best_owner_that_serves() -> None:
     for room in view.rooms.by_name.values():
         home = home_of(view, room.name, at)
         assert home is not None
-        assert home.node == room.places[0].node
+        assert home.node == room.instances[0].node
     later = view_at(HOME_AGAIN, fallen)
     moved = [n for n in later.rooms.by_name if later.rooms.by_name[n].why == "died"]
     for name in moved:
         home = home_of(later, name, HOME_AGAIN)
         assert home is not None
-        assert home.node == later.rooms.by_name[name].places[0].node
+        assert home.node == later.rooms.by_name[name].instances[0].node
     assert home_of(replace(view, nodes={}), "room-1", at) is None

@@ -31,7 +31,7 @@ from tests.tui.story import (
 )
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import latest_news
+from tui.screens.members.gossip_tree import latest_change
 from tui.screens.members.screen import paint
 from tui.status.state.agreement import agreement, differs, is_live, sides
 from tui.status.state.coverage import (
@@ -111,7 +111,7 @@ def test_node_state_in_a_split_comes_from_its_own_side() -> None:
     assert {name: standing.word for name, standing in held.items()} == dict.fromkeys(
         view.nodes, "alive"
     )
-    assert [(held[n].said_by, held[n].observers) for n in view.nodes] == [
+    assert [(held[n].agreeing, held[n].observers) for n in view.nodes] == [
         (1, 4), (1, 4), (2, 4), (2, 4), (2, 4),
     ]  # fmt: skip
 
@@ -222,7 +222,7 @@ def isolated() -> ClusterView:
 
 def test_beliefs_of_an_isolated_node_are_not_news() -> None:
     view = isolated()
-    news = latest_news(Scene(view, view.at))
+    news = latest_change(Scene(view, view.at))
     assert news is not None
     assert news.subject == "n2"
     assert news.unaware == ()

@@ -62,7 +62,7 @@ def test_partition_is_reported_as_a_partition_throughout(
         context = f"{(now - START) / SECOND:.1f} s: {line.whole}"
         assert ABSENT.isdisjoint(shown(line)), context
         lasts = CUT <= now < HEALED
-        assert bool(agreement(view, now).parted) == lasts, context
+        assert bool(agreement(view, now).network_groups) == lasts, context
         assert lasts or all(due.when != RECONNECTED for due in forecasts(Scene(view, now))), context
         for name, state in node_states(view, now).items():
             assert state.cut_off == (lasts and verb == "isolate" and name == "n2"), context
@@ -84,7 +84,9 @@ def test_no_forecast_describes_a_partition_as_a_death(verb: str, subject: str, s
 def test_stopped_node_is_reported_until_it_runs_again(verb: str, back: str) -> None:
     for view in played(verb, "n2", back, 1):
         unwell = {
-            name: state.word for name, state in node_states(view, view.at).items() if not state.well
+            name: state.word
+            for name, state in node_states(view, view.at).items()
+            if not state.healthy
         }
         if CUT < view.at < HEALED:
             assert list(unwell) == ["n2"]

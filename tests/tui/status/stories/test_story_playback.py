@@ -49,7 +49,7 @@ def test_own_operations_and_the_failure_outlive_the_trace() -> None:
     seen, now = view()
     kept = refresh_stories(NO_STORIES, seen, now, KEY.decode())
     later = refresh_stories(kept, replace(seen, trace=Trace()), now + 60 * SECOND, KEY.decode())
-    assert [operation_kind(story) for story in later.yours] == ["get", "put"]
+    assert [operation_kind(story) for story in later.user_operations] == ["get", "put"]
     assert later.detection is not None
     assert later.first_hint is not None
     hints = [
@@ -90,7 +90,7 @@ def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
     seen, now = before_the_failure()
     seen = replace(seen, marks=())
     kept = refresh_stories(NO_STORIES, seen, now, KEY.decode())
-    assert kept.playing is kept.yours[-1]
+    assert kept.playing is kept.user_operations[-1]
     failed = replace(seen, marks=(TimelineMark(now, "n3 killed", "fault"),), trace=Trace())
     assert refresh_stories(kept, failed, now + 2 * SECOND, KEY.decode()).playing is None
 
