@@ -9,7 +9,7 @@ from tui.engines.erlang.dist.handshake import (
     parse_names_response,
     registrations_at,
 )
-from tui.engines.erlang.dist.terms import Atom
+from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.dist.transport import (
     parse_nodes,
 )
@@ -37,5 +37,5 @@ def epmd_timeout_message(node: str, epmd: int) -> str:
     return epmd_timeout(node, epmd).detail
 
 
-def queue_of(process: object) -> RemoteCall:
+def queue_of(process: Term) -> RemoteCall:
     return RemoteCall("erlang", "process_info", (process, Atom("message_queue_len")))
