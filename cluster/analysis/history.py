@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final, Generic, Literal, TypeVar
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from cluster.analysis.masters import MasterSpan
 from cluster.membership.members import NOBODY, NodeId
@@ -187,19 +187,15 @@ def text_of(blob: bytes) -> str:
 class RunHistory(Struct, frozen=True):
     operations: tuple[ClientOperation, ...]
     reigns: tuple[MasterSpan, ...] = ()
-    final: dict[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
+    final: dict[str, tuple[str, ...]] = {}
     """Values of each key after all faults were healed. An empty tuple means that the key didn't
     exist. Keys that couldn't be read are omitted.
     """
-    totals: dict[str, int] = field(default_factory=dict[str, int])
+    totals: dict[str, int] = {}
     """Value of each counter after all faults were healed."""
-    owners_before: dict[str, tuple[NodeId, ...]] = field(
-        default_factory=dict[str, tuple[NodeId, ...]]
-    )
+    owners_before: dict[str, tuple[NodeId, ...]] = {}
     """Nodes that stored each key before the membership change."""
-    owners_after: dict[str, tuple[NodeId, ...]] = field(
-        default_factory=dict[str, tuple[NodeId, ...]]
-    )
+    owners_after: dict[str, tuple[NodeId, ...]] = {}
     siblings: bool = False
     """Whether the cluster keeps siblings, so that a write replaces only the versions that its
     client has read. Otherwise, the last write wins.
@@ -214,7 +210,7 @@ class RunHistory(Struct, frozen=True):
     """End time of the run in microseconds, or 0 to use the time of the last operation."""
 
 
-def by_key(operations: tuple[ClientOperation, ...]) -> dict[str, list[ClientOperation]]:
+def by_key(operations: Iterable[ClientOperation]) -> dict[str, list[ClientOperation]]:
     """Group operations by key, with the keys in order of first use."""
     keys: dict[str, list[ClientOperation]] = {}
     for op in operations:

@@ -1,14 +1,12 @@
-"""The stages of an incident: when each stage begins and ends, and what it waits for.
+"""The rules that decide when each stage of an incident begins and ends, and what it waits for.
 
-An incident is one failure of one member, called the subject. It lasts from the subject's last sign
-of life until the cluster has fully recovered. `advance_stages` applies the rules in this module in
-order after each fact. A rule examines the combined state that the nodes have reported
-(`beliefs.ObservedCluster`) instead of a single fact, so the arrival order of facts doesn't matter.
-A live node is a running node whose facts are being received. The opinions of other nodes are
-unknown.
+`advance_stages` applies the rules in order after each fact. A rule examines the combined state that
+the nodes have reported (`ObservedCluster`) instead of a single fact, so the arrival order of facts
+doesn't matter. A live node is a running node whose facts are being received. The opinions of other
+nodes are unknown.
 
-To add a stage, add its name to `StageName`, write a rule here, and call the rule from
-`advance_stages`. To use a new kind of fact in a stage, see `incidents`.
+To add a stage, add its name to `model.StageName`, write a rule here, and call the rule from
+`advance_stages`. To use a new kind of fact in a stage, see `log`.
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ from cluster.facts import (
     SuspicionConfirmed,
 )
 from cluster.faults import FAULTS
-from cluster.membership.members import MemberState, NodeId
+from cluster.membership.members import ALIVE, NOBODY, SUSPECT, MemberState, NodeId
 
 StageName = Literal[
     "silent",  # From the fault or the last sign of life until a node suspects the subject.
@@ -222,9 +220,6 @@ class Incident(Struct, frozen=True):
 
 
 CAUSES_MAX: Final = 4
-NOBODY: Final = NodeId("")
-ALIVE: Final = MemberState.ALIVE
-SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
 
 
@@ -484,7 +479,7 @@ def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> 
     if not cluster.by_subject.tables:
         return after
     promotion = IncidentUpdate(after, cluster, fact)
-    _update_promotion(promotion)
+    update_promotion(promotion)
     return promotion.result()
 
 
@@ -510,7 +505,7 @@ def name_list(who: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
     return " ".join(sorted(who, key=lambda name: (len(name), name)))
 
 
-def _names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
+def names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
     return f"{name_list(nodes)} {singular if len(nodes) == 1 else plural}"
 
 
@@ -556,7 +551,7 @@ def _update_detection(update: IncidentUpdate) -> None:
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
     if not dead:
         due = min((o.due for o in accused.values() if o.due), default=0)
-        waiting = f"{update.subject} to respond; {_names_with_verb(list(accused), 'suspects', 'suspect')} it"
+        waiting = f"{update.subject} to respond; {names_with_verb(list(accused), 'suspects', 'suspect')} it"
         update.wait("suspected", waiting, due, code="refutation", nodes=accused)
         return
     declarer = min(_current_accusations(update, dead) or dead, key=lambda n: (dead[n].since, n))
@@ -570,7 +565,7 @@ def _update_detection(update: IncidentUpdate) -> None:
     if unaware:
         update.wait(
             "dead",
-            f"{_names_with_verb(unaware, 'has', 'have')} not received the update yet",
+            f"{names_with_verb(unaware, 'has', 'have')} not received the update yet",
             code="gossip",
             nodes=unaware,
         )
@@ -670,7 +665,7 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
         remaining = sum(filling.values())
         update.wait(
             "rebuilt",
-            f"{_names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
+            f"{names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
             code="transfers",
             nodes=filling,
         )
@@ -717,7 +712,7 @@ def _update_back(update: IncidentUpdate) -> None:
     elif missing:
         update.wait(
             "back",
-            f"{_names_with_verb(missing, 'does', 'do')} not report it as alive yet",
+            f"{names_with_verb(missing, 'does', 'do')} not report it as alive yet",
             code="gossip",
             nodes=missing,
         )
@@ -794,10 +789,8 @@ def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
         case kind if kind in FAULTS and FAULTS[kind].on_links:
             return "heal", "the network to be healed"
         case _ if node.present and node.reachable and node.at > update.incident.began:
-            return (
-                "reconnection",
-                "the other nodes to reach it again",
-            )  # The subject reports facts, but its peers can't reach it.
+            # The subject reports facts, but its peers can't reach it.
+            return "reconnection", "the other nodes to reach it again"
         case _ if node.present:
             return "response", f"{update.subject} to respond"
         case _:
@@ -914,12 +907,7 @@ def _update_trees_clean(update: IncidentUpdate) -> None:
     ]
     if not pairs:
         if stale:
-            update.wait(
-                "trees clean",
-                f"the next report from {name_list(stale)}",
-                code="reports",
-                nodes=stale,
-            )
+            _wait_for_reports(update, "trees clean", stale)
         else:
             update.skip("trees clean")  # No live node shares a hash tree with the subject.
         return
@@ -931,11 +919,10 @@ def _update_trees_clean(update: IncidentUpdate) -> None:
         n if n != subject else comparison.peer for n, comparison in pairs if not comparison.clean
     }
     if lagging:
+        possessive = "its" if len(lagging) == 1 else "their"
         update.wait(
             "trees clean",
-            f"{name_list(lagging)} to compare its replicas with {subject}'s"
-            if len(lagging) == 1
-            else f"{name_list(lagging)} to compare their replicas with {subject}'s",
+            f"{name_list(lagging)} to compare {possessive} replicas with {subject}'s",
             code="tree-comparison",
             nodes=lagging,
         )
@@ -947,11 +934,13 @@ def _update_trees_clean(update: IncidentUpdate) -> None:
             nodes=differing,
         )
     elif stale:
-        update.wait(
-            "trees clean", f"the next report from {name_list(stale)}", code="reports", nodes=stale
-        )
+        _wait_for_reports(update, "trees clean", stale)
     else:
         update.end("trees clean", update.fact.at, update.fact.node)
+
+
+def _wait_for_reports(update: IncidentUpdate, stage: StageName, nodes: list[NodeId]) -> None:
+    update.wait(stage, f"the next report from {name_list(nodes)}", code="reports", nodes=nodes)
 
 
 def _update_one_view(update: IncidentUpdate) -> None:
@@ -988,9 +977,7 @@ def _update_one_view(update: IncidentUpdate) -> None:
             code="transfers",
         )
     elif stale:
-        update.wait(
-            "one view", f"the next report from {name_list(stale)}", code="reports", nodes=stale
-        )
+        _wait_for_reports(update, "one view", stale)
     elif live:
         update.end("one view", update.fact.at, update.fact.node)
     if not update["one view"].ended:
@@ -1001,7 +988,7 @@ def _update_one_view(update: IncidentUpdate) -> None:
         update.finish(max(update["one view"].ended, update["trees clean"].ended))
 
 
-def _update_promotion(update: IncidentUpdate) -> None:
+def update_promotion(update: IncidentUpdate) -> None:
     """Update the "promoted" and "covered" stages, in which a replica replaces the failed master and
     every node learns of the change.
 

@@ -3,8 +3,8 @@
 An incident opens when a kill, pause or isolation is injected, when a process disappears without
 leaving gracefully, or when a node first accuses a member. The incident of a removed member is
 reopened if the member returns. If a member returns and fails again before the cluster has
-recovered, its first incident ends as interrupted and a second one opens. `incident_stages` defines
-the progress within one incident.
+recovered, its first incident ends as interrupted and a second one opens. `stages` defines the
+progress within one incident.
 
 An *echo* is an accusation that doesn't indicate a failure. An isolated node soon accuses every
 other member, and spreads these accusations when it reconnects. A member that no other node accuses
@@ -12,13 +12,13 @@ hasn't failed, and gets no incident.
 
 To use a new kind of fact in incidents:
 
-1. In `beliefs`, add it to `FromNode` or `ObservedPayload`, and apply it to the `ObservedCluster` in
-   `observe`.
+1. In `member_views`, add it to `FromNode` or `ObservedPayload`, and apply it to the
+   `ObservedCluster` in `observe`.
 
 2. In `scope_of`, specify which incidents it can affect. By default, a fact affects all incidents,
    which is correct but slow for frequent facts.
 
-3. In `incident_stages`, read it in the rule of a stage or in `with_milestones`.
+3. Read it in a rule in `stages`, or in `milestones.with_milestones`.
 
 4. If it can open an incident, add it to `_OPENING` and handle it in `_open_incidents`.
 """
@@ -62,12 +62,11 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.membership.members import SUSPECT, MemberState, NodeId
 
 INCIDENTS_MAX: Final = 50
 INJECTED: Final = ("kill", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
-SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
 REEVALUATE_INTERVAL_US: Final = 250_000
 """Minimum interval in microseconds between rule evaluations for periodic reports that contain no

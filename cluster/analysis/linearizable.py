@@ -5,34 +5,6 @@ so each key is checked as a separate register. The checker looks for a total ord
 that is consistent with the values that clients read and with real time. It answers "yes" only if it
 finds an order, and "no" only with a counterexample that a person can verify. Counters and sets are
 skipped and counted.
-
-`find_order` implements the search of Wing and Gong ("Testing and Verifying Concurrent Objects",
-1993) with the memoization of Lowe ("Testing for linearizability", 2017). An operation can be placed
-next if no unplaced operation ended before it began. A search state consists of the placed
-operations and the register's value, and each state is visited at most once. These properties of
-registers prune the search without changing its result:
-
-- A read of the current value is placed as early as possible, because this excludes no order.
-- No write can be placed while an unplaced read needs the current value and no unplaced write
-  restores that value.
-- If no read needs the current value, a write whose value is never read is placed immediately. Any
-  valid order remains valid if the write is moved to this position.
-- If several writes of the same value (usually deletes) have an unknown outcome, only the one that
-  began first is tried.
-- A write that has an unknown outcome is omitted if its value is never read. If it is the only write
-  of a value that was read, it took effect before the first such read ended.
-
-Two functions find small counterexamples:
-
-- `find_contradiction` uses *zones* (Gibbons and Korach, "Testing Shared Memories", 1997, section
-  4). If a value has exactly one write, that write and its reads are adjacent in every valid order
-  and form a *cluster*. One cluster must precede another if any of its operations ended before any
-  of the other's began. Two clusters that must each precede the other are a contradiction. Without
-  deletes, an order exists if and only if there is no such pair. With deletes, the function can miss
-  a contradiction, but never reports a false one.
-- `shrink_counterexample` repeatedly removes reads, or writes together with all reads that might
-  have observed them, while the remainder has no valid order. Such a removal can't invalidate a
-  valid order, so the remainder proves that the full history has none.
 """
 
 from __future__ import annotations
@@ -43,8 +15,9 @@ from itertools import accumulate
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from cluster.analysis.history import NEVER, ClientOperation
+from cluster.analysis.history import NEVER, ClientOperation, by_key
 from cluster.analysis.losses import HISTORY_CHECK, KeyHistory
 
 OrderAnswer = Literal["yes", "no", "undecided"]
@@ -294,7 +267,9 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
                 visible_at = max(cluster_a.needed, cluster_b.needed)
                 if best is None or visible_at < best[0]:
                     best = visible_at, cluster_a, cluster_b
-    return () if best is None else _merge_witnesses(best[1], best[2])
+    if best is None:
+        return ()
+    return sort_by_start(*best[1].witnesses(best[2]), *best[2].witnesses(best[1]))
 
 
 def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
@@ -319,11 +294,6 @@ def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueClus
         for value, group in groups.items()
         if writes.get(value, 0) == (0 if value is None else 1)
     ]
-
-
-def _merge_witnesses(first: ValueCluster, second: ValueCluster) -> tuple[ClientOperation, ...]:
-    by_number = {d.number: d for d in (*first.witnesses(second), *second.witnesses(first))}
-    return tuple(sorted(by_number.values(), key=lambda op: (op.invoked, op.number)))
 
 
 def shrink_counterexample(
@@ -354,7 +324,7 @@ def shrink_counterexample(
             else:
                 at += width
         width //= 2
-    return tuple(sorted(kept, key=lambda op: (op.invoked, op.number)))
+    return sort_by_start(*kept)
 
 
 def _shortest_failing_prefix(
@@ -383,20 +353,7 @@ def _take_prefix(ended: list[ClientOperation], count: int) -> list[ClientOperati
 
 
 def _as_pending(op: ClientOperation) -> ClientOperation:
-    if op.outcome != "ok":
-        return op
-    return ClientOperation(
-        op.number,
-        op.client,
-        op.kind,
-        op.key,
-        op.invoked,
-        0,
-        "maybe",
-        op.value,
-        node=op.node,
-        saw=op.saw,
-    )
+    return replace(op.plain(), ended=0, outcome="maybe", again=False) if op.outcome == "ok" else op
 
 
 def _remove_operations(
@@ -494,9 +451,7 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
         )
         writes = [w for w in key_history.writes if w.kind == "write" and w.value == first.value]
         message = f"a read of {_format_value(first.key)} returned {_format_value(first.value)}, but {first.why}"
-        anomalies.append(
-            Anomaly("value from nowhere", message, _sort_by_start(first.read, *writes))
-        )
+        anomalies.append(Anomaly("value from nowhere", message, sort_by_start(first.read, *writes)))
     return min(anomalies, key=lambda anomaly: anomaly.shown_at) if anomalies else None
 
 
@@ -518,16 +473,16 @@ def name_anomaly(core: Sequence[ClientOperation], history: Sequence[ClientOperat
                     f"earlier read returned {_format_read(earlier)}, which contradicts the order "
                     "of the writes"
                 )
-                return Anomaly("read went back in time", message, _sort_by_start(*core))
+                return Anomaly("read went back in time", message, sort_by_start(*core))
     if len({read.told for read in reads}) > 1:
         values = " and ".join(sorted({_format_read(read) for read in reads}))
         message = (
             f"reads of {_format_value(core[0].key)} returned {values}, which is inconsistent with "
             "every order of the writes"
         )
-        return Anomaly("readers disagree", message, _sort_by_start(*core))
+        return Anomaly("readers disagree", message, sort_by_start(*core))
     message = f"these {len(core)} operations on {_format_value(core[0].key)} have no valid order"
-    return Anomaly("no order", message, _sort_by_start(*core))
+    return Anomaly("no order", message, sort_by_start(*core))
 
 
 def _describe_missed_write(
@@ -539,7 +494,7 @@ def _describe_missed_write(
     observed_writes = [
         op for op in core if op.kind == "write" and op.possible and op.value in read.told[:1]
     ]
-    operations = _sort_by_start(read, missed, *observed_writes)
+    operations = sort_by_start(read, missed, *observed_writes)
     key, result = _format_value(read.key), _format_read(read)
     if missed.kind == "delete":
         message = f"a read of {key} returned {result} after a delete of the key was acknowledged"
@@ -580,7 +535,7 @@ def _might_have_read(read: ClientOperation, write: ClientOperation) -> bool:
     return write.value in read.told if write.kind == "write" else not read.told
 
 
-def _sort_by_start(*operations: ClientOperation) -> tuple[ClientOperation, ...]:
+def sort_by_start(*operations: ClientOperation) -> tuple[ClientOperation, ...]:
     unique = {op.number: op for op in operations}
     return tuple(sorted(unique.values(), key=lambda op: (op.invoked, op.number)))
 
@@ -637,9 +592,7 @@ def check_linearizable(
     Set `complete` to false if the history might be missing some writes. A key is then reported as
     undecided if it has a value that no known write produced.
     """
-    keys: dict[str, list[ClientOperation]] = {}
-    for op in operations:
-        keys.setdefault(op.key, []).append(op)
+    keys = by_key(operations)
     registers = {
         key: key_operations
         for key, key_operations in keys.items()

@@ -1,11 +1,7 @@
-"""Measure lost writes, stale reads, availability, outages and key movement in the history of a run.
+"""Detect lost writes, stale reads and unexplained values in the history of a run.
 
-`measure` computes all metrics in the same way for every architecture, whether simulated or real.
-Linearizability is checked separately, in `linearizable`.
-
-**Lost writes and stale reads.** An observed value *accounts for* a write if it proves that the
-write wasn't lost. That is the case if it is the value of that write, or of a write that might have
-replaced it.
+An observed value *accounts for* a write if it proves that the write wasn't lost. That is the case if
+it is the value of that write, or of a write that might have replaced it.
 
 - An acknowledged write or delete is **lost** if no final value accounts for it. A write isn't
   counted if a later acknowledged write is known to have replaced it.
@@ -35,6 +31,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.history import NEVER, ClientOperation, RunHistory, by_key
 from cluster.analysis.masters import dual_master_us, shared_terms
@@ -484,22 +481,7 @@ def _longer(a: Outage, b: Outage) -> Outage:
 
 
 def _increment(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
-    began, ok, failed, maybe, late = (
-        bucket.began,
-        bucket.ok,
-        bucket.failed,
-        bucket.maybe,
-        bucket.late,
-    )
-    match outcome:
-        case "ok":
-            return OutcomeCounts(began, ok + 1, failed, maybe, late)
-        case "failed":
-            return OutcomeCounts(began, ok, failed + 1, maybe, late)
-        case "maybe":
-            return OutcomeCounts(began, ok, failed, maybe + 1, late)
-        case "late":
-            return OutcomeCounts(began, ok, failed, maybe, late + 1)
+    return replace(bucket, **{outcome: getattr(bucket, outcome) + 1})
 
 
 class Measures(Struct, frozen=True):
@@ -561,7 +543,7 @@ def measure(
             waiting.popleft()
         availability.add(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
-    writes = _writes(evidence)
+    writes = _check_writes(evidence)
     return Measures(
         began=began,
         until=until,
@@ -594,7 +576,7 @@ class _WriteChecks(Struct):
     counts_missing: int = 0
 
 
-def _writes(evidence: RunHistory) -> _WriteChecks:
+def _check_writes(evidence: RunHistory) -> _WriteChecks:
     checks = _WriteChecks()
     for key, operations in by_key(evidence.operations).items():
         if any(op.kind not in ("write", "read", "delete") for op in operations):

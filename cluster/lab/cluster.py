@@ -115,9 +115,6 @@ def _check_architecture(
     )
 
 
-# --- requests to nodes ----------------------------------------------------------------------------
-
-
 async def join(window: Address, seed: Address) -> None:
     """Ask a node to join a cluster. `window` is the node's HTTP address, and `seed` is the address
     of an existing member.
@@ -176,6 +173,27 @@ async def has_no_hints(window: Address) -> bool:
     return snapshot is not None and not any(depth.count for depth in snapshot.hints)
 
 
+async def wait_for_all(
+    nodes: LabNodes, checks: Callable[[], Iterable[Awaitable[bool]]], timeout_ns: int
+) -> bool:
+    """Repeat the checks until all of them pass. Return False if no data has moved between the
+    nodes for `timeout_ns`.
+    """
+    progress = Progress()
+    advanced_at = sampled_at = monotonic_ns()
+    while not all(await asyncio.gather(*checks())):
+        if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
+            requests = (_snapshot(node.window) for node in nodes.running())
+            snapshots = await asyncio.gather(*requests)
+            sampled_at = monotonic_ns()
+            if progress.advanced(filter(None, snapshots)):
+                advanced_at = sampled_at
+            elif sampled_at - advanced_at >= timeout_ns:
+                return False
+        await asyncio.sleep(POLL_INTERVAL_S)
+    return True
+
+
 async def _snapshot(http_address: Address) -> SnapshotTaken | None:
     """Fetch a node's snapshot, or return None if the request fails."""
     try:
@@ -183,8 +201,6 @@ async def _snapshot(http_address: Address) -> SnapshotTaken | None:
     except (HttpApiError, *UNDECODABLE):
         return None
 
-
-# --- the lab --------------------------------------------------------------------------------------
 
 LEAVES_WITHIN_S = 10.0
 """Seconds to wait for a node to leave, in addition to the time for draining its partitions."""
@@ -316,7 +332,8 @@ class Lab:
         started.
         """
         names = frozenset(self.nodes.names())
-        return await self._wait_for_all(
+        return await wait_for_all(
+            self.nodes,
             lambda: (
                 is_serving(window, names, self.architecture, others_away=others_away)
                 for window in self.http_addresses_by_node().values()
@@ -338,29 +355,11 @@ class Lab:
 
     async def wait_for_hint_delivery(self) -> bool:
         """Wait until the running nodes have delivered all their hints. Return False on timeout."""
-        return await self._wait_for_all(
-            lambda: (has_no_hints(node.window) for node in self.nodes.running()), HINTS_WITHIN_NS
+        return await wait_for_all(
+            self.nodes,
+            lambda: (has_no_hints(node.window) for node in self.nodes.running()),
+            HINTS_WITHIN_NS,
         )
-
-    async def _wait_for_all(
-        self, checks: Callable[[], Iterable[Awaitable[bool]]], timeout_ns: int
-    ) -> bool:
-        """Repeat the checks until all of them pass. Return False if no data has moved between the
-        nodes for `timeout_ns`.
-        """
-        progress = Progress()
-        advanced_at = sampled_at = monotonic_ns()
-        while not all(await asyncio.gather(*checks())):
-            if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
-                requests = (_snapshot(node.window) for node in self.nodes.running())
-                snapshots = await asyncio.gather(*requests)
-                sampled_at = monotonic_ns()
-                if progress.advanced(filter(None, snapshots)):
-                    advanced_at = sampled_at
-                elif sampled_at - advanced_at >= timeout_ns:
-                    return False
-            await asyncio.sleep(POLL_INTERVAL_S)
-        return True
 
     async def stop(self) -> None:
         """Kill all nodes and remove the temporary directory. This method is idempotent."""

@@ -530,10 +530,10 @@ class Workload:
 
 
 CLIENT_TIMEOUT_S: Final = 0.7
-UNSURE_WRITES_MAX: Final = 4_096
-"""Maximum number of writes with an unknown outcome whose identities are kept for a repeat."""
 """Client timeout in seconds. It allows a coordinator to time out a replica and use a fallback node.
 """
+UNSURE_WRITES_MAX: Final = 4_096
+"""Maximum number of writes with an unknown outcome whose identities are kept for a repeat."""
 CONTENT_TYPE: Final = "text/plain"
 
 

@@ -506,10 +506,7 @@ class Membership:
         is false, announce that it accepts partitions again.
         """
         own = self.own
-        changed = replace(own, incarnation=own.incarnation + 1, draining=on)
-        self._set(changed)
-        self._out.emit(MemberChanged(changed, MemberState.ALIVE, "operator", self.me))
-        self.rumours.add(changed)
+        self._announce(replace(own, incarnation=own.incarnation + 1, draining=on))
         self.on_ring_changed()
 
     def move(self, gossip: Address, window: Address) -> None:
@@ -517,10 +514,7 @@ class Membership:
         own = self.own
         if (own.gossip, own.window) == (gossip, window) or self.leaving:
             return
-        changed = replace(own, incarnation=own.incarnation + 1, gossip=gossip, window=window)
-        self._set(changed)
-        self._out.emit(MemberChanged(changed, MemberState.ALIVE, "operator", self.me))
-        self.rumours.add(changed)
+        self._announce(replace(own, incarnation=own.incarnation + 1, gossip=gossip, window=window))
 
     def leave(self, *, drained: bool = False) -> None:
         """Announce that this node has left the cluster.
@@ -529,10 +523,12 @@ class Membership:
         empty disk.
         """
         self.leaving = True
-        left = replace(self.own, state=MemberState.LEFT, draining=drained)
-        self._set(left)
-        self._out.emit(MemberChanged(left, MemberState.ALIVE, "operator", self.me))
-        self.rumours.add(left)
+        self._announce(replace(self.own, state=MemberState.LEFT, draining=drained))
+
+    def _announce(self, own: Claim) -> None:
+        self._set(own)
+        self._out.emit(MemberChanged(own, MemberState.ALIVE, "operator", self.me))
+        self.rumours.add(own)
 
     def set_disk_epoch(self, disk: int) -> None:
         """Record when this node's disk was first used, as a boot epoch. Peers receive the value in

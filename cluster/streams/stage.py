@@ -1,22 +1,4 @@
-"""Execution of pipeline stages on one node, and the flow of demand and items between stages.
-
-Any node can declare a pipeline and announces it to all members. Each node runs the stages that are
-assigned to it. A stage sends `FlowDemand` upstream and `FlowItems` downstream, and repeats its
-demand every `look_period_us` to recover from lost messages.
-
-If items are missing, a connection breaks or the upstream node restarts, the stage opens a new
-*link* with no outstanding demand. The demand of a dead stage is therefore discarded. Items are sent
-at most once, so items on a broken link are lost and counted.
-
-Stages don't move between nodes. While a stage's node is down, items wait, accumulate or are
-rejected upstream, depending on the pipeline's strategy.
-
-The receiving end of a link (`Inlet`) requests items, and the sending end (`Outlet`) never exceeds
-that demand. Both keep running totals, from which the sender computes its losses. On a new link, the
-loss is the items that were sent but not received. If the receiver dies, the loss is the items that
-it isn't known to have forwarded, which can overcount. Every loss is counted as long as the sender
-is running. Acknowledging each item instead would double the number of messages.
-"""
+"""A running pipeline stage, and the worker that processes the items of one or more stages."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.facts import SnapshotTaken
 from cluster.inputs import SnapshotQuery
-from cluster.lab import cluster
+from cluster.lab import cluster, readiness
 from cluster.lab.lab_facts import LabFacts
 from cluster.membership.members import NodeId
 from cluster.snapshot import HintCount, TransferRow
@@ -55,9 +55,9 @@ async def test_wait_continues_only_during_progress(
         second = next(polls) // 2
         return replace(idle, **state_at(second)) if second < SECONDS else idle
 
-    monkeypatch.setattr(cluster, "_snapshot", snapshot)
-    monkeypatch.setattr(cluster, "monotonic_ns", lambda: second * 1_000_000_000)
-    monkeypatch.setattr(cluster, "POLL_INTERVAL_S", 0)
+    monkeypatch.setattr(readiness, "_snapshot", snapshot)
+    monkeypatch.setattr(readiness, "monotonic_ns", lambda: second * 1_000_000_000)
+    monkeypatch.setattr(readiness, "POLL_INTERVAL_S", 0)
     lab = cluster.Lab(cluster.LabOptions(nodes=1), LabFacts(lambda _fact: None))
     node = lab.nodes.new()
     monkeypatch.setattr(lab.nodes, "running", lab.nodes.present)
