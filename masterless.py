@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Never
 
-    from cluster.analysis.incident_stages import Incident, IncidentStage, Milestone
+    from cluster.analysis.incidents.model import Incident, IncidentStage, Milestone
     from cluster.client.async_client import AsyncClient, AsyncSubscription
     from cluster.client.errors import ClusterError, ConflictError, OutcomeUnknownError, RequestError
     from cluster.client.protocol import HttpReply
@@ -119,7 +119,7 @@ _MODULE_OF = {
     "Recording": "tui.api.recording",
     "ClusterView": "tui.view.model",
     "Fact": "cluster.facts",
-    "Incident": "cluster.analysis.incident_stages",
+    "Incident": "cluster.analysis.incidents.stages",
     "AsyncSubscription": "cluster.client.async_client",
     "Subscription": "cluster.client.sync_client",
     "Message": "cluster.client.results",
@@ -127,8 +127,8 @@ _MODULE_OF = {
     "HttpReply": "cluster.client.protocol",
     "Keyring": "cluster.encryption",
     "NodeView": "tui.view.model",
-    "IncidentStage": "cluster.analysis.incident_stages",
-    "Milestone": "cluster.analysis.incident_stages",
+    "IncidentStage": "cluster.analysis.incidents.stages",
+    "Milestone": "cluster.analysis.incidents.stages",
     "FactId": "cluster.facts",
     "VERSION": "cluster.version",
 }

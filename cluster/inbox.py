@@ -73,7 +73,7 @@ from cluster.store.operations import ReplyTo
 from cluster.store.replica import Replica
 from cluster.store.tombstones import Reaper
 from cluster.store.transfer import Transfers
-from cluster.streams.stage import Pipelines
+from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 
 _MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello

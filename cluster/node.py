@@ -90,7 +90,7 @@ from cluster.store.ring import Ring
 from cluster.store.tombstones import ReapedKeys, Reaper
 from cluster.store.transfer import Transfers
 from cluster.store.versions import Record
-from cluster.streams.stage import Pipelines
+from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.undecodable import UNDECODABLE
 

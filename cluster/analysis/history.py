@@ -15,6 +15,7 @@ from typing import Final, Generic, Literal, TypeVar
 from msgspec import Struct
 
 from cluster.analysis.masters import MasterSpan
+from cluster.config import SECOND
 from cluster.membership.members import NOBODY, NodeId
 
 OperationKind = Literal["write", "read", "delete", "count", "add", "remove", "call"]
@@ -216,3 +217,36 @@ def by_key(operations: Iterable[ClientOperation]) -> dict[str, list[ClientOperat
     for op in operations:
         keys.setdefault(op.key, []).append(op)
     return keys
+
+
+class HistoryCheckConfig(Struct, frozen=True):
+    """Limits on the cost of checking a history. They aren't in `cluster.config` because nodes don't
+    use them.
+    """
+
+    bucket_us: int = SECOND
+    """Width of the time buckets in which availability is measured, in microseconds. Wider buckets
+    hide short outages.
+    """
+    buckets_max: int = 3_600
+    """Maximum number of time buckets, each of about 100 bytes. Older buckets are discarded, but
+    still count in the totals.
+    """
+    states_max: int = 500_000
+    """Maximum number of states that the linearizability search visits for one key before it reports
+    "undecided". Each state costs about 200 bytes and 3 microseconds.
+    """
+    core_tries_max: int = 400
+    """Maximum number of searches that are used to shrink a counterexample."""
+    named_max: int = 100
+    """Maximum number of examples to list of each anomaly, such as lost writes. The counts aren't
+    limited.
+    """
+
+
+HISTORY_CHECK: Final = HistoryCheckConfig()
+
+
+def sort_by_start(*operations: ClientOperation) -> tuple[ClientOperation, ...]:
+    unique = {op.number: op for op in operations}
+    return tuple(sorted(unique.values(), key=lambda op: (op.invoked, op.number)))

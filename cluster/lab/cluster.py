@@ -19,10 +19,9 @@ from pathlib import Path
 from time import monotonic_ns
 from typing import Final
 
-import msgspec
 from msgspec import Struct
 
-from cluster.api.http_client import HttpApiError, LocalApiClient
+from cluster.api.http_client import LocalApiClient
 from cluster.config import (
     PROFILES,
     ArchitectureConfig,
@@ -31,8 +30,8 @@ from cluster.config import (
     ProfileName,
     RingConfig,
 )
-from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, SnapshotTaken
-from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
+from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
+from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
 from cluster.lab.directory import (
     fresh_directory,
     stored_cluster_name,
@@ -58,61 +57,18 @@ from cluster.lab.processes import (
     new_fork_server,
     start_node,
 )
-from cluster.lab.progress import Progress
+from cluster.lab.readiness import (
+    POLL_INTERVAL_S,
+    has_no_hints,
+    is_serving,
+    master_term,
+    wait_for_all,
+)
 from cluster.lab.undo import UndoStack, UndoStep
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.membership.members import Address, NodeId
 from cluster.runtime.storage.datadir import describe_lock_conflict
-from cluster.store.ring import build_layout
-from cluster.undecodable import UNDECODABLE
-
-CLUSTER_FILE: Final = "architecture.json"
 
 _lab_numbers: Final = count(1)
-_decoder = msgspec.json.Decoder(ArchitectureConfig)
-
-
-def founding_architecture(kind: ArchitectureName, names: tuple[NodeId, ...]) -> ArchitectureConfig:
-    return ArchitectureConfig(kind=kind, founders=tuple(names))
-
-
-def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> ArchitectureConfig:
-    """Return the cluster architecture that is saved in the data directory `root`. If none is saved
-    yet, save and return `wanted`.
-
-    Every node receives the architecture and the founding members at each start. The saved founders
-    take precedence, because changing the voters without a vote could produce two majorities that
-    don't overlap.
-
-    Raise `LabError` if the directory contains a different architecture or is not accessible.
-    """
-    file = root / CLUSTER_FILE
-    try:
-        if not file.exists():
-            if any(root.glob("*/*")):  # Data without a cluster file is masterless.
-                return _check_architecture(root, ArchitectureConfig(), wanted)
-            file.write_bytes(msgspec.json.encode(wanted))
-            return wanted
-        return _check_architecture(
-            root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted
-        )
-    except OSError as error:
-        raise LabError(f"Cannot use {file}: {error.strerror}.", kind="directory-unusable") from None
-    except UNDECODABLE:
-        raise LabError(
-            f"{file} is damaged. Choose another data directory.", kind="cluster-file-damaged"
-        ) from None
-
-
-def _check_architecture(
-    root: Path, stored: ArchitectureConfig, wanted: ArchitectureConfig
-) -> ArchitectureConfig:
-    if stored.kind == wanted.kind:
-        return stored
-    advice = f"Use --architecture {stored.kind} or choose another data directory"
-    raise LabError(
-        f"{root} contains a {stored.kind} cluster, not a {wanted.kind} cluster. {advice}.",
-        kind="other-architecture",
-    )
 
 
 async def join(window: Address, seed: Address) -> None:
@@ -122,97 +78,14 @@ async def join(window: Address, seed: Address) -> None:
     await await_node_response(window, LocalApiClient(window).join(seed))
 
 
-async def is_serving(
-    window: Address,
-    names: frozenset[NodeId],
-    architecture: ArchitectureConfig,
-    *,
-    others_away: bool = False,
-) -> bool:
-    """Return whether a node is ready to serve clients in a cluster that consists of `names`.
-
-    The node's ring must have the expected members, and no partition transfer may be in progress. In
-    an architecture with a master, the node must also know the master and see all other nodes as
-    alive. If `others_away` is true, the cluster may have additional members that are not running.
-    """
-    snapshot = await _snapshot(window)
-    if snapshot is None or snapshot.filling:
-        return False
-    expected_members = frozenset(build_layout(architecture, RingConfig(), tuple(names)).members)
-    ring_members = frozenset(snapshot.ring.members)
-    alive = {
-        member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
-    }
-    known = frozenset((*alive, snapshot.name))
-    if others_away:
-        ring_complete, members_visible = expected_members <= ring_members, names <= known
-    else:
-        ring_complete, members_visible = (
-            expected_members == ring_members,
-            names == known or architecture.kind == "masterless",
-        )
-    # A newly elected master leads only after it has read the state of a majority.
-    rule = snapshot.rule
-    has_master = bool(rule.master) and (rule.master != snapshot.name or rule.leads)
-    return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
-
-
-async def master_term(window: Address) -> int:
-    """Ask a node whether it is the master, and return its election term if so. Return 0 if the node
-    is not the master or doesn't respond.
-
-    If the architecture has no elections, the master's term is 1.
-    """
-    snapshot = await _snapshot(window)
-    return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
-
-
-async def has_no_hints(window: Address) -> bool:
-    """Return whether a node responds and has no writes left to deliver by hinted handoff."""
-    snapshot = await _snapshot(window)
-    return snapshot is not None and not any(depth.count for depth in snapshot.hints)
-
-
-async def wait_for_all(
-    nodes: LabNodes, checks: Callable[[], Iterable[Awaitable[bool]]], timeout_ns: int
-) -> bool:
-    """Repeat the checks until all of them pass. Return False if no data has moved between the
-    nodes for `timeout_ns`.
-    """
-    progress = Progress()
-    advanced_at = sampled_at = monotonic_ns()
-    while not all(await asyncio.gather(*checks())):
-        if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
-            requests = (_snapshot(node.window) for node in nodes.running())
-            snapshots = await asyncio.gather(*requests)
-            sampled_at = monotonic_ns()
-            if progress.advanced(filter(None, snapshots)):
-                advanced_at = sampled_at
-            elif sampled_at - advanced_at >= timeout_ns:
-                return False
-        await asyncio.sleep(POLL_INTERVAL_S)
-    return True
-
-
-async def _snapshot(http_address: Address) -> SnapshotTaken | None:
-    """Fetch a node's snapshot, or return None if the request fails."""
-    try:
-        return (await LocalApiClient(http_address).snapshot())[1]
-    except (HttpApiError, *UNDECODABLE):
-        return None
-
-
 LEAVES_WITHIN_S = 10.0
 """Seconds to wait for a node to leave, in addition to the time for draining its partitions."""
 SERVES_WITHIN_NS = 10_000_000_000
 HINTS_WITHIN_NS = 20_000_000_000
-PROGRESS_SAMPLES: Final = 20
-"""Number of times that a wait checks for progress within its timeout."""
 FREE_WITHIN_NS = 1_000_000_000
 """Time to wait for data directories to be unlocked. The nodes of a killed lab exit shortly after
 it.
 """
-POLL_INTERVAL_S = 0.05
 
 _Action = Callable[[NodeId], Awaitable[str]]
 

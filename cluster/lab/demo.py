@@ -29,12 +29,14 @@ from cluster.config import ArchitectureName, ProfileName
 from cluster.facts import Fact, ProcessObserved, RoomCounted
 from cluster.faults import FaultOrder
 from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.connections import PeerConnections
 from cluster.lab.directory import stored_cluster_name
 from cluster.lab.fork_server import ForkServer
 from cluster.lab.lab_facts import LabError, LabFacts, OnFact
+from cluster.lab.ledger import Audit
 from cluster.lab.options import DemoOptions
 from cluster.lab.processes import Ready
-from cluster.lab.quiz_load import Audit, PeerConnections, Workload, WorkloadOptions
+from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import RoomPlayers, RoomsOptions
 from cluster.membership.members import Address, NodeId
 from cluster.rooms.behaviour import Keep

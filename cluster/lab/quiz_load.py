@@ -9,14 +9,13 @@ per second. The operations can also be retained for consistency checking.
 from __future__ import annotations
 
 import asyncio
-import os
-import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from random import Random
-from typing import Any, Final, Literal, Protocol
+from typing import Any
 
 from msgspec import Struct
 
+from cluster.analysis.availability import Availability
 from cluster.analysis.history import (
     ClientOperation,
     OperationKind,
@@ -25,16 +24,13 @@ from cluster.analysis.history import (
     RunHistory,
     text_of,
 )
-from cluster.analysis.losses import Availability
 from cluster.analysis.masters import MasterSpan
-from cluster.api.client import PeerClient
 from cluster.facts import WorkloadCounted
+from cluster.lab.connections import PlayerConnections, Reading
 from cluster.lab.lab_facts import LabFacts
+from cluster.lab.ledger import AnswerLedger, Audit
 from cluster.lab.processes import NodeAddresses
-from cluster.membership.members import Address, NodeId
-from cluster.messages import PutRequest, ReadResponse, WriteResponse
-from cluster.store.receipts import ID_BYTES, WriteId
-from cluster.store.versions import Context
+from cluster.membership.members import NodeId
 
 
 class QuizAnswer(Struct, frozen=True):
@@ -79,80 +75,6 @@ class QuizScript:
             value=f"{choice} after {thought_ms} ms, round {self._round}".encode(),
             again=self._round > 1,
         )
-
-
-class Audit(Struct, frozen=True):
-    """The result of reading back acknowledged answers."""
-
-    asked: int
-    """Number of acknowledged answers that were checked."""
-    missing: tuple[str, ...]
-    """Keys whose quorum read succeeded but didn't return the acknowledged value."""
-    unanswered: tuple[str, ...]
-    """Keys that could not be read from any node within the audit's retry limit."""
-
-    @property
-    def unreadable(self) -> tuple[str, ...]:
-        """All keys that are missing or could not be read."""
-        return self.missing + self.unanswered
-
-    def __str__(self) -> str:
-        if not self.unreadable:
-            return f"all {self.asked} acknowledged answers that were checked are readable"
-        examples = ", ".join(self.unreadable[:5])
-        more = f" and {len(self.unreadable) - 5} more" if len(self.unreadable) > 5 else ""
-        return f"{len(self.unreadable)} of {self.asked} answers are unreadable: {examples}{more}"
-
-
-class AnswerLedger:
-    """The values that a read of each key may correctly return.
-
-    These are the latest acknowledged value and the values of writes with an unknown outcome.
-    Entries are never removed, because the number of keys is bounded.
-    """
-
-    def __init__(self) -> None:
-        self._acknowledged: dict[str, bytes] = {}
-        self._keys: list[str] = []
-        self._possible: dict[str, frozenset[bytes]] = {}
-
-    def __len__(self) -> int:
-        return len(self._acknowledged)
-
-    def keys(self) -> list[str]:
-        """Return all keys that have an acknowledged answer, oldest first."""
-        return list(self._keys)
-
-    def any(self, random: Random) -> str:
-        return self._keys[random.randrange(len(self._keys))]
-
-    def attempted(self, key: str, value: bytes) -> None:
-        """Record that a write was sent, so that a read may return its value."""
-        self._possible[key] = self._possible.get(key, frozenset()) | {value}
-
-    def acknowledged(self, key: str, value: bytes) -> None:
-        """Record that a write was acknowledged and replaces the previous value."""
-        if key not in self._acknowledged:
-            self._keys.append(key)
-        self._acknowledged[key] = value
-        self._settle(key, value)
-
-    def refused(self, key: str, value: bytes) -> None:
-        """Record that a write was definitely not applied."""
-        self._settle(key, value)
-
-    def acceptable_values(self, key: str) -> frozenset[bytes]:
-        """Return the acceptable values for a key. A correct read returns at least one of them."""
-        value = self._acknowledged.get(key)
-        possible = self._possible.get(key, frozenset())
-        return possible if value is None else possible | {value}
-
-    def _settle(self, key: str, value: bytes) -> None:
-        remaining = self._possible.get(key, frozenset()) - {value}
-        if remaining:
-            self._possible[key] = remaining
-        else:
-            self._possible.pop(key, None)
 
 
 class LoadHistory(OperationLog[ClientOperation]):
@@ -206,34 +128,6 @@ class LoadHistory(OperationLog[ClientOperation]):
             complete=self.complete,
             until=until,
         )
-
-
-PutResult = Literal["acknowledged", "refused", "maybe"]
-
-
-class Reading(Struct, frozen=True):
-    """The result of a quorum read. It contains the key's concurrent values and their causal
-    context. There are no values if the key doesn't exist.
-    """
-
-    values: tuple[bytes, ...]
-    context: Context
-
-
-class PlayerConnections(Protocol):
-    """The workload's connections to nodes. Network errors are returned as results, never raised."""
-
-    async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
-        """Write a value through one node, and return the outcome. The outcome "refused" means that
-        the write was not applied, and "maybe" means that it might have been.
-        """
-        ...
-
-    async def get(self, node: NodeAddresses, key: str) -> Reading | None:
-        """Read through one node. Return None if the read fails."""
-        ...
-
-    async def close(self) -> None: ...
 
 
 class WorkloadOptions(Struct, frozen=True):
@@ -527,84 +421,3 @@ class Workload:
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         return asyncio.get_running_loop().create_task(coroutine)
-
-
-CLIENT_TIMEOUT_S: Final = 0.7
-"""Client timeout in seconds. It allows a coordinator to time out a replica and use a fallback node.
-"""
-UNSURE_WRITES_MAX: Final = 4_096
-"""Maximum number of writes with an unknown outcome whose identities are kept for a repeat."""
-CONTENT_TYPE: Final = "text/plain"
-
-
-class NodeConnections:
-    """A pool with one pipelined connection per node. A connection is replaced when its node's
-    address changes.
-    """
-
-    def __init__(self, cluster: str, timeout_s: float) -> None:
-        self._cluster = cluster
-        self._timeout_s = timeout_s
-        self._clients: dict[NodeId, PeerClient] = {}
-
-    def to(self, name: NodeId, address: Address) -> PeerClient:
-        """Return the connection to a node, creating a new one if its address has changed."""
-        client = self._clients.get(name)
-        if client is None or client.address != address:
-            client = PeerClient(address, cluster=self._cluster, timeout_s=self._timeout_s)
-            self._clients[name] = client
-        return client
-
-    async def close(self) -> None:
-        clients, self._clients = self._clients, {}
-        for client in clients.values():
-            await client.close()
-
-
-class PeerConnections:
-    """An implementation of `PlayerConnections` that uses the nodes' gossip ports."""
-
-    def __init__(self, cluster: str) -> None:
-        self._connections = NodeConnections(cluster, CLIENT_TIMEOUT_S)
-        self._unsure: dict[tuple[str, bytes], tuple[WriteId, int]] = {}
-        """The identity and start time of each write with an unknown outcome, by key and value."""
-
-    async def put(self, node: NodeAddresses, key: str, value: bytes, context: Context) -> PutResult:
-        """Send one attempt of a write. It is a repeat if the same key and value have already been
-        sent with an unknown outcome.
-        """
-        now_us = time.monotonic_ns() // 1_000
-        earlier = self._unsure.get((key, value))
-        first, began_us = earlier or (WriteId(os.urandom(ID_BYTES)), now_us)
-        write_id = first.repeated(now_us - began_us) if earlier else first
-        request = PutRequest(key.encode(), value, CONTENT_TYPE, context, write_id=write_id)
-        result = await self._send(node, request)
-        if result == "acknowledged":
-            self._unsure.pop((key, value), None)
-        elif result == "maybe":
-            self._unsure[key, value] = first, began_us
-            if len(self._unsure) > UNSURE_WRITES_MAX:
-                del self._unsure[next(iter(self._unsure))]
-        return result
-
-    async def _send(self, node: NodeAddresses, request: PutRequest) -> PutResult:
-        response = await self._connections.to(node.name, node.gossip).call(request)
-        if not isinstance(response, WriteResponse):
-            return "refused"
-        match response.outcome:
-            case "ok":
-                return "acknowledged"
-            case "maybe written":
-                return "maybe"
-            case _:
-                return "refused"
-
-    async def get(self, node: NodeAddresses, key: str) -> Reading | None:
-        response = await self._connections.to(node.name, node.gossip).get(key.encode())
-        if not isinstance(response, ReadResponse):
-            return None
-        values = (sibling.value for sibling in response.versions.siblings)
-        return Reading(tuple(v for v in values if v is not None), response.versions.context)
-
-    async def close(self) -> None:
-        await self._connections.close()

@@ -13,9 +13,9 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError
 from cluster.lab.processes import NodeAddresses
-from cluster.lab.quiz_load import NodeConnections
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
 from cluster.rooms.behaviour import Keep

@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from math import ceil, log10
 from typing import Final, Literal
 
 from msgspec.structs import replace
@@ -27,6 +26,7 @@ from cluster.config import EPOCH_AHEAD_MS_MAX, MS, SECOND, MembershipConfig
 from cluster.facts import MemberChanged, SuspicionRefuted, Via
 from cluster.membership.disks import DiskCommits, ReplacedDisks
 from cluster.membership.founders import Founders
+from cluster.membership.gossip_queue import Rumours
 from cluster.membership.members import (
     ALIVE,
     NAME_PATTERN,
@@ -553,79 +553,3 @@ class Membership:
                 self._out.set_timer(
                     ("evict", claim.name), self._out.now + self._config.evict_after_us
                 )
-
-
-CLAIM_BYTES_MIN: Final = 64
-"""Minimum size of a membership update, in bytes. A packet with less free space is full."""
-SKIPPED_CLAIMS_MAX: Final = 8
-"""Number of consecutive membership updates that may fail to fit before a packet is considered full.
-"""
-
-
-def claim_size(claim: Claim) -> int:
-    """Return an upper bound for the encoded size of a membership record, in bytes."""
-    text_length = len(claim.name) + len(claim.gossip) + len(claim.window) + len(claim.accuser)
-    return 4 * text_length // 3 + 53
-
-
-class Rumours:
-    """A queue of membership updates to piggyback on outgoing packets, like memberlist's
-    transmit-limited queue.
-
-    The updates that were sent least often go first. Each update is sent `retransmit_mult` times the
-    logarithm of the cluster size. A newer update about a member replaces the older one.
-    """
-
-    def __init__(self, retransmit_mult: int) -> None:
-        self._retransmit_mult = retransmit_mult
-        self._send_counts: dict[NodeId, int] = {}
-        """Number of times that each member's update was sent, which is its index in
-        `_by_send_count`.
-        """
-        self._by_send_count: list[dict[NodeId, Claim]] = [{}]
-
-    def __len__(self) -> int:
-        return len(self._send_counts)
-
-    def add(self, claim: Claim) -> None:
-        """Queue a membership update for gossip, replacing any queued update about the same member."""
-        send_count = self._send_counts.get(claim.name)
-        if send_count is not None:
-            del self._by_send_count[send_count][claim.name]
-        self._send_counts[claim.name] = 0
-        self._by_send_count[0][claim.name] = claim
-
-    def take(self, room: int, members: int) -> tuple[Claim, ...]:
-        """Return queued membership updates that fit in `room` bytes, and count them as sent.
-        `members` is the cluster size.
-        """
-        if not self._send_counts:
-            return ()
-        claims = self._select_claims(room)
-        limit = self._retransmit_mult * ceil(log10(members + 1))
-        for claim in claims:
-            name = claim.name
-            send_count = self._send_counts.pop(name)
-            del self._by_send_count[send_count][name]
-            if send_count + 1 < limit:
-                while len(self._by_send_count) <= send_count + 1:
-                    self._by_send_count.append({})
-                self._send_counts[name] = send_count + 1
-                self._by_send_count[send_count + 1][name] = claim
-        return tuple(claims)
-
-    def _select_claims(self, free_bytes: int) -> list[Claim]:
-        claims: list[Claim] = []
-        skipped = 0
-        for bucket in self._by_send_count:
-            for claim in bucket.values():
-                if free_bytes < CLAIM_BYTES_MIN or skipped >= SKIPPED_CLAIMS_MAX:
-                    return claims
-                size = claim_size(claim)
-                if size > free_bytes:
-                    skipped += 1
-                    continue
-                skipped = 0
-                free_bytes -= size
-                claims.append(claim)
-        return claims

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from cluster.analysis.member_views import OBSERVED_KINDS
+from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import SECOND, SpreadConfig
 from cluster.facts import Fact, FactsLost, read_fact
 from cluster.membership.members import NodeId
@@ -310,7 +310,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 class IncidentFacts:
     """A buffer of the latest events that incident analysis needs
-    (`cluster.analysis.member_views.OBSERVED_KINDS`).
+    (`cluster.analysis.incidents.member_views.OBSERVED_KINDS`).
 
     The full log of a busy node covers only a minute or two, and extending it to half an hour would
     take tens of megabytes. The events are stored encoded, because small Python objects take ten

@@ -16,10 +16,10 @@ from typing import Final, Literal, Protocol
 from msgspec import Struct
 
 from cluster.analysis.history import RunHistory, text_of
-from cluster.analysis.incident_stages import Incident
-from cluster.analysis.incidents import IncidentLog, advance
-from cluster.analysis.losses import Measures, measure
-from cluster.analysis.member_views import OBSERVED_KINDS
+from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.member_views import OBSERVED_KINDS
+from cluster.analysis.incidents.model import Incident
+from cluster.analysis.measures import Measures, measure
 from cluster.analysis.node_clocks import to_local_time
 from cluster.config import MS, SECOND
 from cluster.effects import DropRecord, Persist, PutRecord

@@ -9,7 +9,7 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
-from cluster.analysis.linearizable import check_linearizable, with_final_reads
+from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.facts import Fact, MasterChosen, TermBegan
 from cluster.inputs import Request
 from cluster.membership.members import NodeId

@@ -18,7 +18,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.facts import RoomCounted
 from cluster.membership.members import MemberState, NodeId
 from talk.deck.model import Relation

@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.analysis.history import ClientOperation, RunHistory
-from cluster.analysis.losses import KeyHistory, counts_missing, measure
+from cluster.analysis.losses import KeyHistory, counts_missing
+from cluster.analysis.measures import measure
 from tests.analysis.histories import count, delete, read, refused, story, twice, write
 
 

@@ -8,9 +8,10 @@ from typing import Literal
 
 import pytest
 
+from cluster.analysis.availability import Availability, Outage
 from cluster.analysis.history import ClientOperation, RunHistory
-from cluster.analysis.losses import Availability, Measures, Outage, count_moves, measure
 from cluster.analysis.masters import MasterHistory, MasterSpan, dual_master_us, shared_terms
+from cluster.analysis.measures import Measures, count_moves, measure
 from cluster.config import SECOND
 from cluster.facts import Fact, NodeStarted, Payload, ProcessObserved, TermBegan, TermEnded
 from cluster.lab.lab_facts import LAB

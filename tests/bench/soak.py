@@ -38,7 +38,7 @@ from typing import Final, Literal, get_args
 from msgspec.structs import replace
 
 from cluster.analysis.history import RunHistory
-from cluster.analysis.losses import measure
+from cluster.analysis.measures import measure
 from cluster.api.client import Call, PeerClient
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.config import ArchitectureConfig
-from cluster.lab.cluster import architecture_of_directory, founding_architecture
+from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
 from cluster.lab.lab_facts import LabError
 from cluster.membership.members import NodeId
 from tests.runtime.failures import raises_kind

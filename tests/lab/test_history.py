@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.analysis.linearizable import check_linearizable
-from cluster.analysis.losses import Outage, measure
+from cluster.analysis.availability import Outage
+from cluster.analysis.linearizability.check import check_linearizable
+from cluster.analysis.measures import measure
 from cluster.lab.quiz_load import LoadHistory
 from tests.lab.test_workload import Board, made, until
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from random import Random
 
-from cluster.lab.quiz_load import AnswerLedger, Audit, QuizScript
+from cluster.lab.ledger import AnswerLedger, Audit
+from cluster.lab.quiz_load import QuizScript
 
 
 def test_same_seed_gives_the_same_sequence() -> None:

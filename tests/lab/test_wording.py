@@ -8,10 +8,11 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.lab.cluster import Lab, LabOptions, architecture_of_directory, founding_architecture
+from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
 from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.ledger import Audit
 from cluster.lab.processes import ANY_PORT, NodeStart, _start_failure_message
-from cluster.lab.quiz_load import Audit
 from cluster.membership.members import NodeId
 from tests.runtime.wording import assert_wording, error_text
 

@@ -8,9 +8,10 @@ from collections.abc import Callable
 from random import Random
 
 from cluster.facts import Fact, WorkloadCounted
+from cluster.lab.connections import PutResult, Reading
 from cluster.lab.lab_facts import LabFacts
 from cluster.lab.processes import NodeAddresses
-from cluster.lab.quiz_load import PutResult, Reading, Workload, WorkloadOptions
+from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.membership.members import Address, NodeId
 from cluster.store.versions import Context
 

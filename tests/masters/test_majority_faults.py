@@ -6,7 +6,11 @@ from collections import defaultdict
 
 import pytest
 
-from cluster.analysis.linearizable import HistoryVerdict, check_linearizable, with_final_reads
+from cluster.analysis.linearizability.check import (
+    HistoryVerdict,
+    check_linearizable,
+    with_final_reads,
+)
 from cluster.masters.majority import Election, Majority
 from cluster.masters.replication import MasterWrites
 from cluster.membership.members import NodeId

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import PACKET_BYTES_MAX
+from cluster.membership.gossip_queue import Rumours, claim_size
 from cluster.membership.members import Address, Claim, MemberState, MemberTable, NodeId
-from cluster.membership.membership import Rumours, claim_size
 from tests.membership.lone_node import claim
 
 NAMES = tuple(f"n{i}" for i in range(1, 7))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.analysis.history import ClientOperation
-from cluster.analysis.linearizable import check_linearizable
+from cluster.analysis.linearizability.check import check_linearizable
 from cluster.config import DEMO, MS, SECOND
 from cluster.messages import PutRequest
 from cluster.sim.clients import CLIENT_TIMEOUT_US, KeyClients, KeyLog

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.findings import Finding
 from tui.cli.text.layout import to_json
 from tui.cli.text.status import status_text

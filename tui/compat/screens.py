@@ -6,9 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from cluster.analysis.incident_stages import (
-    StageName,
-)
+from cluster.analysis.incidents.model import StageName
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.facts import OperationStarted
 from cluster.membership.members import NodeId

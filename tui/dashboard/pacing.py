@@ -12,7 +12,7 @@ from importlib import import_module
 from threading import Thread
 from typing import Final
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.runtime import clock
 from tui.dashboard.feed import (
     FactFeed,

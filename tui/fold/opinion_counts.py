@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.analysis.member_views import changed_names
+from cluster.analysis.incidents.member_views import changed_names
 from cluster.membership.members import MemberState, NodeId
 from tui.status.state.agreement import (
     RECENT_US,

@@ -55,8 +55,8 @@ from cluster.facts import (
     WritesDiscarded,
 )
 from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.lab.quiz_load import NodeConnections
 from cluster.membership.members import Address, NodeId
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock

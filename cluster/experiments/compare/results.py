@@ -12,8 +12,9 @@ from typing import Final, Literal, get_args
 
 from msgspec import Struct
 
-from cluster.analysis.losses import KeyMoves, Measures, OutcomeCounts
+from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.masters import DiscardedWrites, MasterSpan
+from cluster.analysis.measures import KeyMoves, Measures
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.membership.members import NodeId
 

@@ -16,10 +16,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.history import ClientOperation, RunHistory
-from cluster.analysis.linearizable import check_linearizable, with_final_reads
-from cluster.analysis.losses import KeyMoves, OutcomeCounts, count_moves, measure
+from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, spans_within
+from cluster.analysis.measures import KeyMoves, count_moves, measure
 from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureName, ObserveConfig
 from cluster.experiments.compare.results import (
     ARCHITECTURES,

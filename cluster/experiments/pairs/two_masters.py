@@ -25,8 +25,8 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation, OperationOutcome, RunHistory
-from cluster.analysis.losses import Measures, measure
 from cluster.analysis.masters import MasterHistory
+from cluster.analysis.measures import Measures, measure
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, PairCluster

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from cluster.analysis.incident_stages import STAGES
+from cluster.analysis.incidents.model import STAGES
 from cluster.membership.members import NodeId
 from tests.cli.scenarios import FIVE, incidents_at
 from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story

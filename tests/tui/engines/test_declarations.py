@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import IncidentStage, StageName
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.observed import SystemTraits

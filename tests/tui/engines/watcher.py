@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from time import monotonic, time_ns
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact
 from cluster.membership.members import MemberState, NodeId
 from tui.cli.text.status_report import status

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import EngineInfo, FollowedMaster, RingTable
 from tui.engines.errors import PollErrorKind

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.analysis.losses import OutcomeCounts
+from cluster.analysis.availability import OutcomeCounts
 from cluster.config import SECOND
 from cluster.experiments.compare.results import (
     ArchitectureResult,

@@ -15,8 +15,8 @@ from typing import Literal
 
 from msgspec import Struct
 
-from cluster.analysis.incident_stages import Incident, IncidentStage, MilestoneName, StageName
-from cluster.analysis.incidents import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.model import Incident, IncidentStage, MilestoneName, StageName
 from cluster.facts import FactId, SnapshotTaken
 from cluster.membership.members import NodeId
 from tui.cli.cluster_queries import NodeRecords

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.api.http_client import HANGS
 from cluster.findings import Finding, Severity
 from cluster.membership.members import NodeId

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incident_stages import Incident, IncidentStage
+from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.observed import NodeRecovery, ProcessMove, RecoveryStage, StageState
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import StageName
+from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, Config
 from cluster.membership.members import MemberState, NodeId, natural_order
 from tui.scene import Scene

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident, IncidentStage, StageName
+from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.config import Config
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.observed import NodeRecovery, RecoveryStage

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident, IncidentStage
+from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.membership.members import MemberState, NodeId
 from cluster.observed import NodeRecovery, RecoveryStage
 from tui.draw.frame import Button, Frame, Jump

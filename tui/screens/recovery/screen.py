@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incident_stages import Incident, IncidentStage
+from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.observed import NodeRecovery
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting, paint_panel

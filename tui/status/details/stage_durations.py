@@ -12,11 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.analysis.incident_stages import (
-    STAGES,
-    Incident,
-    StageName,
-)
+from cluster.analysis.incidents.model import STAGES, Incident, StageName
 
 RUNS_MAX: Final = 8
 """Maximum number of earlier incidents to compare with. A larger number gives steadier statistics

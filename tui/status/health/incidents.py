@@ -1,6 +1,6 @@
 """The findings about an incident: what failed, its detection, what is pending and how it ended.
 
-The findings follow the stages of `cluster.analysis.incident_stages`. Each statement has a long
+The findings follow the stages of `cluster.analysis.incidents.stages`. Each statement has a long
 and a short form. "Peers" are the live observers other than the failed node.
 """
 
@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import (
+from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
     StageName,

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.findings import Finding
 from cluster.membership.members import MemberState, NodeId
 from cluster.snapshot import RingTable

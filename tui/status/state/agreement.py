@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.analysis.incidents import IncidentLog
-from cluster.analysis.member_views import RECENT_US, ActiveFault
+from cluster.analysis.incidents.log import IncidentLog
+from cluster.analysis.incidents.member_views import RECENT_US, ActiveFault
 from cluster.faults import FAULTS
 from cluster.membership.members import MemberState, NodeId
 from tui.view.memo import Memo

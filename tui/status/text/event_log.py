@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.analysis.member_views import find_successors
+from cluster.analysis.incidents.member_views import find_successors
 from cluster.facts import FaultHealed, FaultInjected
 from cluster.faults import FAULTS, FaultKind
 from cluster.membership.members import MemberState, NodeId, natural_order

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.snapshot import ReportedFigure

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.analysis.incident_stages import (
-    Incident,
-    IncidentStage,
-    StageName,
-)
+from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.faults import FAULTS
 from tui.view.format import counted, duration
 

@@ -16,7 +16,7 @@ from time import monotonic, time_ns
 
 import pytest
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.facts import ServiceObserved
 from cluster.membership.members import MemberState, NodeId
 from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams

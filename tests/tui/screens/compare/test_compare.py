@@ -8,8 +8,9 @@ import os
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.losses import KeyMoves, Measures, Outage, OutcomeCounts
+from cluster.analysis.availability import Outage, OutcomeCounts
 from cluster.analysis.masters import MasterSpan
+from cluster.analysis.measures import KeyMoves, Measures
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.experiments.compare.results import (
     ARCHITECTURES,

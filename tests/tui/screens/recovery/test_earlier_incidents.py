@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, RECOVERED, SECOND, scene_at
 from tui.scene import Scene

@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import STAGES, IncidentStage
+from cluster.analysis.incidents.model import STAGES, IncidentStage
 from cluster.facts import MemberChanged
 from cluster.membership.members import MemberState, NodeId
 from tests.tui.picture import assert_known_roles

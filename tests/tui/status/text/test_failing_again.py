@@ -7,7 +7,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
 from cluster.membership.members import MemberState, NodeId

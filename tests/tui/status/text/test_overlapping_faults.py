@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from cluster.analysis.incident_stages import Incident
+from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, SECOND
 from cluster.facts import HintsDelivered
 from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession

@@ -31,16 +31,7 @@ from typing import Final, NamedTuple, cast
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import (
-    STAGES,
-    UNNOTICED_US,
-    Incident,
-    IncidentStage,
-    IncidentUpdate,
-    Milestone,
-    advance_stages,
-)
-from cluster.analysis.member_views import (
+from cluster.analysis.incidents.member_views import (
     OBSERVED_KINDS,
     ObservedCluster,
     ObservedNode,
@@ -48,6 +39,9 @@ from cluster.analysis.member_views import (
     Opinion,
     observe,
 )
+from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone
+from cluster.analysis.incidents.stages import UNNOTICED_US, advance_stages
+from cluster.analysis.incidents.update import IncidentUpdate
 from cluster.facts import (
     Fact,
     FaultInjected,

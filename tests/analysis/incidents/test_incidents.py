@@ -8,8 +8,8 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incident_stages import STAGES, Incident, IncidentStage, StageName
-from cluster.analysis.incidents import INCIDENTS_MAX, IncidentLog, advance
+from cluster.analysis.incidents.log import INCIDENTS_MAX, IncidentLog, advance
+from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, StageName
 from cluster.facts import (
     Fact,
     FaultHealed,

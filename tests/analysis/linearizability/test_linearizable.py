@@ -11,18 +11,19 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation
-from cluster.analysis.linearizable import (
+from cluster.analysis.linearizability.check import (
     KeyVerdict,
     check_key,
     check_linearizable,
-    find_contradiction,
-    find_order,
-    shrink_counterexample,
-    steps_of,
     with_final_reads,
 )
-from tests.analysis.every_order import has_an_order
+from cluster.analysis.linearizability.counterexamples import (
+    find_contradiction,
+    shrink_counterexample,
+)
+from cluster.analysis.linearizability.search import find_order, steps_of
 from tests.analysis.histories import count, delete, read, refused, story, twice, write
+from tests.analysis.linearizability.every_order import has_an_order
 
 
 def judged(*operations: ClientOperation, complete: bool = True) -> KeyVerdict:

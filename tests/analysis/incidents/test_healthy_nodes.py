@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from cluster.analysis.incidents import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.config import MS, SECOND
 from cluster.faults import FaultOrder
 from cluster.membership.members import NodeId

@@ -1,0 +1,142 @@
+"""Measure availability and outages from the outcomes of client operations."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.analysis.history import HISTORY_CHECK, ClientOperation
+
+
+class OutcomeCounts(Struct, frozen=True):
+    """The number of operations that succeeded, failed or had another outcome in one time interval.
+    An operation belongs to the interval in which it began.
+    """
+
+    began: int
+    ok: int = 0
+    failed: int = 0
+    """Number of operations that are known not to have taken effect."""
+    maybe: int = 0
+    """Number of operations whose outcome is unknown."""
+    late: int = 0
+    """Number of operations that succeeded, but exceeded the latency limit."""
+
+    @property
+    def tried(self) -> int:
+        return self.ok + self.failed + self.maybe + self.late
+
+    @property
+    def share(self) -> float | None:
+        """Fraction of the operations that succeeded in time, or None if there were no operations."""
+        return self.ok / self.tried if self.tried else None
+
+
+class Outage(Struct, frozen=True):
+    """An interval in which at least one client was waiting and no operation succeeded.
+
+    The interval begins with the first invocation after the last success, or with that success if
+    another operation was in progress. It ends with the next success.
+    """
+
+    began: int
+    ended: int
+
+    @property
+    def us(self) -> int:
+        return self.ended - self.began
+
+
+_Outcome = Literal["ok", "failed", "maybe", "late"]
+NO_OUTAGE: Final = Outage(0, 0)
+
+
+class Availability:
+    """Computes availability and the longest outage incrementally, in bounded memory.
+
+    The screens use this class while a cluster runs and `measure` uses it afterwards, so both report
+    the same values. `bucket_us` is the width of a time bucket, and only the latest `buckets_max`
+    buckets are retained. A response that takes longer than `within_us` counts as late, unless
+    `within_us` is 0.
+    """
+
+    def __init__(
+        self,
+        began: int,
+        bucket_us: int = HISTORY_CHECK.bucket_us,
+        within_us: int = 0,
+        buckets_max: int = HISTORY_CHECK.buckets_max,
+    ) -> None:
+        self._bucket_us = bucket_us
+        self._within_us = within_us
+        self._buckets: deque[OutcomeCounts] = deque([OutcomeCounts(began)])
+        self._buckets_max = buckets_max
+        self.total = OutcomeCounts(began)
+        self.longest = NO_OUTAGE
+        self._served_at = began
+        self._waiting_since: int | None = None
+        """Earliest start time of an operation that has failed since the last success."""
+
+    def add(self, op: ClientOperation, waiting_since: int | None = None) -> None:
+        """Record a completed operation. Operations must be added in order of end time.
+        `waiting_since` is the start time of the oldest operation that is still in progress.
+        """
+        outcome = self._classify_outcome(op)
+        self.total = _increment(self.total, outcome)
+        index = self._bucket_index(op.invoked)
+        if index >= 0:
+            self._buckets[index] = _increment(self._buckets[index], outcome)
+        since = op.invoked if self._waiting_since is None else self._waiting_since
+        self._waiting_since = min(since, op.invoked)
+        if outcome == "ok":
+            self.longest = _longer(self.longest, self.outage(op.ended, waiting_since))
+            self._served_at, self._waiting_since = op.ended, None
+
+    def buckets(self) -> tuple[OutcomeCounts, ...]:
+        """Return the retained time buckets, oldest first and without gaps."""
+        return tuple(self._buckets)
+
+    def outage(self, now: int, waiting_since: int | None = None) -> Outage:
+        """Return the current outage, which has zero length if there is none. `waiting_since` is the
+        start time of the oldest operation that is still in progress.
+        """
+        since = [at for at in (self._waiting_since, waiting_since) if at is not None]
+        return Outage(max(self._served_at, min(since)), now) if since else Outage(now, now)
+
+    def longest_outage(self, now: int, waiting_since: int | None = None) -> Outage:
+        """Return the longest outage so far, including the current one."""
+        return _longer(self.longest, self.outage(now, waiting_since))
+
+    def _classify_outcome(self, op: ClientOperation) -> _Outcome:
+        if op.outcome == "ok" and 0 < self._within_us < op.ended - op.invoked:
+            return "late"
+        return op.outcome
+
+    def _bucket_index(self, at: int) -> int:
+        """Return the index of the bucket for the time `at`, adding buckets as needed. Return -1 if
+        that bucket has been discarded.
+        """
+        buckets, width = self._buckets, self._bucket_us
+        index = (at - buckets[0].began) // width
+        if index >= len(buckets) + self._buckets_max:  # Every existing bucket would be discarded.
+            first = buckets[0].began + (index - self._buckets_max + 1) * width
+            buckets.clear()
+            buckets.append(OutcomeCounts(first))
+            index = self._buckets_max - 1
+        while index >= len(buckets):
+            buckets.append(OutcomeCounts(buckets[-1].began + width))
+            if len(buckets) > self._buckets_max:
+                buckets.popleft()
+                index -= 1
+        return max(index, -1)
+
+
+def _longer(a: Outage, b: Outage) -> Outage:
+    return b if b.us > a.us else a
+
+
+def _increment(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
+    return replace(bucket, **{outcome: getattr(bucket, outcome) + 1})

@@ -1,0 +1,108 @@
+"""Record the milestones of an incident, such as its first missed probe."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.member_views import ObservedCluster
+from cluster.analysis.incidents.model import (
+    Incident,
+    Milestone,
+    MilestoneName,
+)
+from cluster.facts import (
+    Fact,
+    FactId,
+    HintStored,
+    ProbeMissed,
+    PulseReported,
+    SuspicionConfirmed,
+)
+from cluster.membership.members import NodeId
+
+
+def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
+    """Return the incident with updated milestones. A milestone is a notable moment, such as the
+    first missed probe.
+
+    The milestones come from this fact and from events before the incident was opened. Facts from
+    different nodes can arrive slightly out of order, so an earlier time replaces a later one.
+    """
+    payload = fact.payload
+    incident = _record_fault(incident, cluster)
+    match payload:
+        case PulseReported():
+            return _record_oldest_hint(incident, fact, payload)
+        case HintStored() if payload.target == incident.subject:
+            return _record_earliest(incident, "fallback write", fact.at, fact.id, fact.causes)
+        case SuspicionConfirmed() if payload.subject == incident.subject:
+            incident = _record_earliest(incident, "confirmed", fact.at, fact.id, fact.causes)
+            return _raise_count(incident, "confirmed", payload.confirmations)
+        case ProbeMissed() if payload.target == incident.subject:
+            known = incident.milestone("missed probe").count
+            return _raise_count(_record_missed_probes(incident, cluster), "missed probe", known + 1)
+        case _:
+            if incident.milestone("missed probe").at:
+                return incident
+            return _record_missed_probes(incident, cluster)
+
+
+def _record_fault(incident: Incident, cluster: ObservedCluster) -> Incident:
+    if not incident.fault or incident.milestone("fault").at:
+        return incident
+    fault = cluster.fault_on(incident.subject)
+    if fault is None or fault.kind != incident.fault:
+        return incident
+    return _record_earliest(incident, "fault", fault.at, fault.id)
+
+
+def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incident:
+    """Store the time of the failed member's first missed probe in the incident. All probes since
+    the incident began are considered, including those before the first suspicion.
+    """
+    for miss in cluster.missed(incident.subject):
+        if miss.at >= incident.began:
+            incident = _record_earliest(incident, "missed probe", miss.at, miss.id)
+            incident = _raise_count(incident, "missed probe", 1)
+    return incident
+
+
+def _record_oldest_hint(incident: Incident, fact: Fact, pulse: PulseReported) -> Incident:
+    """Record in the incident when the first write for the failed member was stored on a fallback
+    node.
+
+    The time comes from the oldest hint in a node's periodic report, because nodes don't emit an
+    event for every hint.
+    """
+    for depth in pulse.hints:
+        if depth.target == incident.subject and depth.count:
+            if depth.oldest_at < incident.began:
+                return incident  # The hint is left over from an earlier failure.
+            return _record_earliest(incident, "fallback write", depth.oldest_at, fact.id)
+    return incident
+
+
+def _record_earliest(
+    incident: Incident,
+    name: MilestoneName,
+    at: int,
+    cause: FactId,
+    further_causes: tuple[FactId, ...] = (),
+) -> Incident:
+    old = incident.milestone(name)
+    if old.at and old.at <= at:
+        return incident
+    witness = NodeId(cause.node)
+    return _put(incident, replace(old, at=at, witness=witness, causes=(cause, *further_causes[:1])))
+
+
+def _raise_count(incident: Incident, name: MilestoneName, count: int) -> Incident:
+    old = incident.milestone(name)
+    return _put(incident, replace(old, count=count)) if old.at and count > old.count else incident
+
+
+def _put(incident: Incident, new: Milestone) -> Incident:
+    changed = tuple(
+        new if milestone.name == new.name else milestone for milestone in incident.milestones
+    )
+    return replace(incident, milestones=changed)

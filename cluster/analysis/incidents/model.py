@@ -1,0 +1,211 @@
+"""The record of an incident: one failure of one member, called the subject. An incident lasts from the
+subject's last sign of life until the cluster has fully recovered.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, get_args
+
+from msgspec import Struct
+
+from cluster.facts import (
+    FactId,
+)
+from cluster.membership.members import NodeId
+
+StageName = Literal[
+    "silent",  # From the fault or the last sign of life until a node suspects the subject.
+    "suspected",  # Until a node declares the subject dead.
+    "dead",  # Until every live node considers the subject dead.
+    "promoted",  # Until a live node reports that a replica has replaced the subject as master.
+    "covered",  # Until every live node routes clients to the new master.
+    "hints",  # Hints are stored for the subject until it returns or is removed from the ring.
+    "rebuilt",  # From the removal from the ring until other owners have the subject's data.
+    "back",  # From the subject's return until every live node considers it alive.
+    "returned",  # Until the subject has received its hints and partitions.
+    "trees clean",  # Until the subject's hash trees match those of the other replicas.
+    "one view",  # Until all live nodes agree on the members and the ring. Overlaps "trees clean".
+]
+
+ALL_STAGES: Final[tuple[StageName, ...]] = get_args(StageName)
+PROMOTION: Final[tuple[StageName, ...]] = ("promoted", "covered")
+"""Stages that occur only if partitions have masters (`RingTable.led`), as in Redis Cluster."""
+STAGES: Final[tuple[StageName, ...]] = tuple(name for name in ALL_STAGES if name not in PROMOTION)
+MASTERED_STAGES: Final[tuple[StageName, ...]] = (
+    *("silent", "suspected", "dead", "promoted", "covered", "back", "one view"),
+)
+"""Stages that are displayed for a cluster with masters, which has no hints or hash trees."""
+
+
+MilestoneName = Literal[
+    "fault",  # The injected fault was reported.
+    "missed probe",  # The subject missed its first probe.
+    "confirmed",  # A second node confirmed a suspicion for the first time.
+    "fallback write",  # Another node stored the first hint for the subject.
+]
+"""Name of a point in time that is recorded for an incident in addition to its stages."""
+
+MILESTONES: Final[tuple[MilestoneName, ...]] = get_args(MilestoneName)
+_STAGE_INDEX: Final = {name: index for index, name in enumerate(STAGES)}
+_MILESTONE_INDEX: Final = {name: index for index, name in enumerate(MILESTONES)}
+
+
+WaitCode = Literal[
+    "",  # The stage isn't waiting.
+    "detection",  # Waiting for the first node to suspect the subject.
+    "refutation",  # Waiting for the subject to refute a suspicion.
+    "gossip",  # Waiting for nodes to learn that the subject is dead, or alive again.
+    "hints-stored",  # Waiting for the subject to return, while other nodes store its hints.
+    "hints-delivered",  # Waiting for the stored hints to reach the subject.
+    "ring-removal",  # Waiting for nodes to remove the subject from their rings.
+    "same-ring",
+    "same-members",
+    "transfers",  # Waiting for partitions to be copied.
+    "reports",  # Waiting for newer reports from nodes.
+    "tree-comparison",
+    "tree-repair",
+    "election",  # Waiting for a replica to become master.
+    "routing",  # Waiting for nodes to route clients to the new master.
+    "first-report",  # Waiting for the first report of the subject's new process.
+    "reconnection",  # Waiting for the other nodes to reach a subject that is running.
+    "response",  # Waiting for a subject that is running to respond.
+    "restart",
+    "resume",
+    "heal",
+]
+"""The event that a stage is waiting for."""
+
+OPERATOR_WAITS: Final[tuple[WaitCode, ...]] = ("restart", "resume", "heal")
+"""Waits that end only when an operator undoes the fault."""
+
+
+class Milestone(Struct, frozen=True):
+    name: MilestoneName
+    at: int = 0
+    """Time of the milestone in microseconds, or 0 if it didn't occur. For example, a refused
+    connection raises a suspicion without a missed probe.
+    """
+    witness: NodeId = NodeId("")
+    """Node that observed the milestone."""
+    causes: tuple[FactId, ...] = ()
+    """IDs of the fact that reported the milestone and of that fact's cause."""
+    count: int = 0
+    """Number of missed probes, or the largest number of confirmations that one node received. It is
+    0 for other milestones.
+    """
+
+
+class IncidentStage(Struct, frozen=True):
+    name: StageName
+    began: int = 0
+    """Start time in microseconds, or 0 if the stage hasn't begun. `ended` is likewise 0 until the
+    stage ends.
+    """
+    ended: int = 0
+    witness: NodeId = NodeId("")
+    """Node that observed the end of the stage, or its start if the stage is still open."""
+    causes: tuple[FactId, ...] = ()
+    waiting_on: str = ""
+    skipped: bool = False
+    """Whether the stage won't occur. For example, nothing is rebuilt after a false alarm."""
+    count: int = 0
+    """Number of hints stored, hints delivered or partitions rebuilt, depending on the stage. It is
+    0 for other stages.
+    """
+    overtaken: bool = False
+    """Whether a later stage ended this one before its own condition was met. For example, the
+    member returned before every node considered it dead.
+    """
+    due: int = 0
+    """Time at which the stage times out, such as the earliest deadline of a suspicion, or 0 if
+    unknown.
+    """
+    wait_code: WaitCode = ""
+    """The code for the text in `waiting_on`."""
+    wait_nodes: tuple[NodeId, ...] = ()
+    """The nodes that `waiting_on` lists, apart from the subject."""
+
+    @property
+    def open(self) -> bool:
+        return bool(self.began) and not self.ended and not self.skipped
+
+    @property
+    def settled(self) -> bool:
+        return bool(self.ended) or self.skipped
+
+
+class Incident(Struct, frozen=True):
+    """One failure of one member, from its last sign of life until the cluster has recovered.
+
+    `subject` is the member, and `epoch` identifies the boot of its process that failed.
+    """
+
+    subject: NodeId
+    epoch: int
+    began: int
+    """Time of the injected fault if it is known, and otherwise of the last sign of life before the
+    suspicion.
+    """
+    fault: str
+    """Kind of the injected fault, such as "kill", "pause" or "cut". Empty if the cause is unknown.
+    """
+    stages: tuple[IncidentStage, ...]
+    ended: int = 0
+    """Time at which the last stage ended, or 0 while the incident is open. The incident of a
+    removed member is reopened if the member returns.
+    """
+    false_alarm: bool = False
+    """Whether the subject responded before any node declared it dead."""
+    confirmed: bool = False
+    """Whether the fault was injected, or more live nodes accused the subject than trusted it at
+    some point.
+    """
+    milestones: tuple[Milestone, ...] = tuple(Milestone(name) for name in MILESTONES)
+    interrupted: bool = False
+    """Whether the subject returned and failed again before recovery finished. The second failure is
+    a separate incident.
+    """
+    declarations: tuple[tuple[NodeId, int], ...] = ()
+    """In a network partition, each node that declared the subject dead, and when it first did."""
+
+    def stage(self, name: StageName) -> IncidentStage:
+        """Return the named stage. A stage that doesn't apply to this cluster is returned as
+        skipped.
+        """
+        if len(self.stages) == len(STAGES) and name in _STAGE_INDEX:
+            return self.stages[_STAGE_INDEX[name]]
+        return next((s for s in self.stages if s.name == name), IncidentStage(name, skipped=True))
+
+    @property
+    def rows(self) -> tuple[StageName, ...]:
+        """Names of the stages to display for this incident, in order."""
+        names = {stage.name for stage in self.stages}
+        if names.isdisjoint(PROMOTION):
+            return STAGES
+        return tuple(
+            n for n in ALL_STAGES if n in MASTERED_STAGES or (n in names and self.stage(n).began)
+        )
+
+    def milestone(self, name: MilestoneName) -> Milestone:
+        return self.milestones[_MILESTONE_INDEX[name]]
+
+    @property
+    def removed(self) -> bool:
+        """Whether the failed member has been removed from the ring."""
+        return bool(self.stage("rebuilt").began)
+
+    @property
+    def returned(self) -> bool:
+        """Whether the failed member has returned and every live node considers it alive."""
+        back = self.stage("back")
+        return bool(back.ended) and not back.overtaken
+
+
+def total_hints_to_deliver(
+    hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool
+) -> int:
+    """Return the total number of hints (stored writes) for a member that has come back. The total
+    includes the hints that were already delivered and the `left` hints that are still pending.
+    """
+    total = left + returned.count
+    return total if removed else max(hints.count, total)

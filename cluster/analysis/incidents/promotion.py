@@ -1,0 +1,74 @@
+"""The rule for the failover stages of a cluster whose partitions have masters."""
+
+from __future__ import annotations
+
+from cluster.analysis.incidents.model import (
+    PROMOTION,
+    IncidentStage,
+)
+from cluster.analysis.incidents.update import IncidentUpdate
+from cluster.analysis.incidents.wait_text import name_list
+
+
+def update_promotion(update: IncidentUpdate) -> None:
+    """Update the "promoted" and "covered" stages, in which a replica replaces the failed master and
+    every node learns of the change.
+
+    The new master is determined from the other nodes' partition tables. A node with an outdated
+    table keeps "covered" open, because it still routes clients to the failed master.
+    """
+    _insert_promotion(update)
+    cluster, subject = update.cluster, update.subject
+    ended_at = update.ended or update["back"].ended
+    if ended_at:  # The subject is still the master, or its replacement wasn't observed.
+        for name in PROMOTION:
+            update.end(name, ended_at, overtaken=True)
+        update.skip(*PROMOTION)
+        return
+    views = [n for n in cluster.nodes if n in update.views]
+    leads_by_observer = {
+        n: cluster.node(n).leads for n in views if cluster.node(n).table is not None
+    }
+    if not leads_by_observer or update["covered"].settled:
+        return
+    led = max(leads.get(subject, 0) for leads in leads_by_observer.values())
+    if led and not update["promoted"].settled:
+        update.count("promoted", max(update["promoted"].count, led))
+    if not update["dead"].began:
+        return
+    if not update["promoted"].count:
+        update.skip(*PROMOTION)
+        return
+    update.begin("promoted", update["dead"].began, update["dead"].witness)
+    lagging = [n for n, leads in leads_by_observer.items() if leads.get(subject)]
+    successors = {
+        n: cluster.node(n).heirs.get(subject) for n in leads_by_observer if n not in lagging
+    }
+    successor = next(
+        (successor for successor in successors.values() if successor is not None), None
+    )
+    if successor is None:
+        update.wait("promoted", f"a replica of {subject} to be elected", code="election")
+        return
+    update.end("promoted", update.fact.at, successor)
+    update.begin("covered", update["promoted"].ended, successor)
+    if lagging:
+        verb = "routes" if len(lagging) == 1 else "route"
+        update.wait(
+            "covered",
+            f"{name_list(lagging)} still {verb} clients to {subject}",
+            code="routing",
+            nodes=lagging,
+        )
+    else:
+        update.end("covered", update.fact.at, update.fact.node)
+
+
+def _insert_promotion(update: IncidentUpdate) -> None:
+    if PROMOTION[0] in update.stages:
+        return
+    known, update.stages = update.stages, {}
+    for name, stage in known.items():
+        update.stages[name] = stage
+        if name == "dead":
+            update.stages.update({new: IncidentStage(new) for new in PROMOTION})

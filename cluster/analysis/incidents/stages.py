@@ -1,0 +1,533 @@
+"""The rules that decide when each stage of an incident begins and ends, and what it waits for.
+
+`advance_stages` applies the rules in order after each fact. A rule examines the combined state that
+the nodes have reported (`ObservedCluster`) instead of a single fact, so the arrival order of facts
+doesn't matter. A live node is a running node whose facts are being received. The opinions of other
+nodes are unknown.
+
+To add a stage, add its name to `model.StageName`, write a rule here, and call the rule from
+`advance_stages`. To use a new kind of fact in a stage, see `log`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
+from cluster.analysis.incidents.milestones import with_milestones
+from cluster.analysis.incidents.model import (
+    Incident,
+    StageName,
+    WaitCode,
+    total_hints_to_deliver,
+)
+from cluster.analysis.incidents.promotion import update_promotion
+from cluster.analysis.incidents.update import IncidentUpdate
+from cluster.analysis.incidents.wait_text import format_partition_count, name_list, names_with_verb
+from cluster.facts import (
+    Fact,
+    HintsDelivered,
+    PartitionFilled,
+)
+from cluster.faults import FAULTS
+from cluster.membership.members import ALIVE, NOBODY, MemberState, NodeId
+
+UNNOTICED_US: Final = 1_000_000
+"""Microseconds after the end of an undetected fault at which its incident is closed as a false
+alarm.
+"""
+
+
+def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
+    """Update the stages of an incident for one new event, `fact`, and return the updated incident.
+    The event must already have been applied to `cluster`.
+    """
+    update = IncidentUpdate(with_milestones(incident, cluster, fact), cluster, fact)
+    _update_recovery(update)
+    after = update.result()
+    if not cluster.by_subject.tables:
+        return after
+    promotion = IncidentUpdate(after, cluster, fact)
+    update_promotion(promotion)
+    return promotion.result()
+
+
+def _update_recovery(update: IncidentUpdate) -> None:
+    _update_counts(update)
+    _update_detection(update)
+    _update_hints(update)
+    _update_rebuilt(update)
+    if _close_if_departed(update):
+        return
+    _update_back(update)
+    if _handle_false_alarm(update):
+        return
+    _update_returned(update)
+    _update_trees_clean(update)
+    _update_one_view(update)
+
+
+def _update_counts(update: IncidentUpdate) -> None:
+    payload = update.fact.payload
+    if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
+        update.count("rebuilt", update["rebuilt"].count + 1)
+    elif (
+        isinstance(payload, HintsDelivered)
+        and payload.target == update.subject
+        and payload.delivered
+    ):
+        if update["back"].began:  # Otherwise, the links work and the return is reported soon.
+            update.begin("returned", update.fact.at, update.fact.node)
+        update.count("returned", update["returned"].count + payload.delivered)
+
+
+def _update_detection(update: IncidentUpdate) -> None:
+    """Update the stages of an incident that track failure detection: "silent", "suspected" and
+    "dead". They depend on the state that the other nodes report for the failed process.
+    """
+    if update["dead"].settled and update["suspected"].settled and update["silent"].settled:
+        return
+    epoch = update.incident.epoch
+    fault_causes = update.incident.milestone("fault").causes
+    update.begin("silent", update.incident.began, NOBODY, fault_causes)
+    update.wait("silent", "a node to detect the failure", code="detection")
+    accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
+    if not accused or (
+        len(accused) < len(update.views) and not _current_accusations(update, accused)
+    ):
+        return
+    first, since = _first_accusation(_current_accusations(update, accused) or accused)
+    update.move_transition_earlier("silent", "suspected", since, first)
+    if update["silent"].open or not update["suspected"].began:
+        update.end("silent", since, first)
+        update.begin("suspected", max(since, update.incident.began), first)
+    suspected = update["suspected"]
+    dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
+    if not dead:
+        due = min((o.due for o in accused.values() if o.due), default=0)
+        waiting = f"{update.subject} to respond; {names_with_verb(list(accused), 'suspects', 'suspect')} it"
+        update.wait("suspected", waiting, due, code="refutation", nodes=accused)
+        return
+    declarer = min(_current_accusations(update, dead) or dead, key=lambda n: (dead[n].since, n))
+    update.move_transition_earlier("suspected", "dead", dead[declarer].since, declarer)
+    if suspected.open or not update["dead"].began:
+        update.end("suspected", dead[declarer].since, declarer)
+        update.begin("dead", max(dead[declarer].since, suspected.began), declarer)
+    if update.incident.fault == "partition":
+        update.record_declarations(_current_accusations(update, dead))
+    unaware = [n for n in update.views if n not in dead]
+    if unaware:
+        update.wait(
+            "dead",
+            f"{names_with_verb(unaware, 'has', 'have')} not received the update yet",
+            code="gossip",
+            nodes=unaware,
+        )
+    elif not update["dead"].settled:
+        last = max(dead, key=lambda n: (dead[n].since, n))
+        update.end("dead", dead[last].since, last)
+
+
+def _current_accusations(
+    update: IncidentUpdate, accused: dict[NodeId, Opinion]
+) -> dict[NodeId, Opinion]:
+    """Return the reports that marked the member as suspect or dead during this incident.
+
+    Older reports are omitted, because they can be left over from an earlier failure of the same
+    process.
+    """
+    return {n: o for n, o in accused.items() if o.since >= update.incident.began}
+
+
+def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
+    """Return the node that first suspected the member or declared it dead, and the time at which
+    that happened.
+    """
+    since, name = min(
+        (opinion.doubted or opinion.since, name) for name, opinion in opinions.items()
+    )
+    return name, since
+
+
+def _update_hints(update: IncidentUpdate) -> None:
+    """Update the "hints" stage, which lasts from the first hint for the failed member until that
+    member returns or is removed from the ring.
+
+    The stage's count includes every hint that was stored. After a removal, the hints go to the
+    partitions' new owners, and later hints are counted only by the "returned" stage.
+    """
+    if update["rebuilt"].began:
+        return
+    hint_counts = update.cluster.hints_for(update.subject)
+    total = sum(hint_counts.values())
+    if total and not update["back"].began:
+        first = update.incident.milestone("fallback write")
+        largest_holder = max(hint_counts, key=lambda n: hint_counts[n])
+        update.begin(
+            "hints", first.at or update.fact.at, first.witness or largest_holder, first.causes
+        )
+    if update["hints"].began:
+        update.count("hints", max(update["hints"].count, total + update["returned"].count))
+    if total:
+        update.wait(
+            "hints",
+            f"{total:,} stored for {update.subject} on {name_list(hint_counts)}",
+            code="hints-stored",
+            nodes=hint_counts,
+        )
+
+
+def _update_rebuilt(update: IncidentUpdate) -> None:
+    """Update the "rebuilt" stage of an incident. This stage follows the removal of the failed
+    member from the ring, and lasts while other nodes take over its partitions.
+    """
+    if update["rebuilt"].settled and not update["hints"].open:
+        return
+    # Ignore earlier epochs, which a node that hasn't learned of this epoch might still list as
+    # removed.
+    removed = {n: o for n, o in update.accusing.items() if o.state is MemberState.REMOVED}
+    removed_in_epoch = {n: o for n, o in removed.items() if o.epoch >= update.incident.epoch}
+    if removed_in_epoch:
+        first = min(removed_in_epoch, key=lambda n: (removed_in_epoch[n].since, n))
+        update.end("hints", removed_in_epoch[first].since, first)
+        update.begin("rebuilt", removed_in_epoch[first].since, first)
+    if not update["rebuilt"].open:
+        return
+    cluster = update.cluster
+    lagging = [n for n in update.views if n not in removed_in_epoch]
+    filling = {n: cluster.node(n).filling for n in update.views if cluster.node(n).filling}
+    rings = {cluster.node(n).ring for n in update.views}
+    stale = [n for n in update.views if cluster.node(n).pulsed <= update["rebuilt"].began]
+    if lagging:
+        update.wait(
+            "rebuilt",
+            f"{name_list(lagging)} to remove {update.subject} from the ring",
+            code="ring-removal",
+            nodes=lagging,
+        )
+    elif filling:
+        remaining = sum(filling.values())
+        update.wait(
+            "rebuilt",
+            f"{names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
+            code="transfers",
+            nodes=filling,
+        )
+    elif len(rings) > 1 or stale:
+        update.wait("rebuilt", "all nodes to use the new ring", code="same-ring")
+    else:
+        update.end("rebuilt", update.fact.at, update.fact.node)
+
+
+def _close_if_departed(update: IncidentUpdate) -> bool:
+    """Close the incident if the member turns out to have left gracefully. Such an incident arises
+    when the other nodes miss the member's announcement. Return whether the incident was closed.
+    """
+    node = update.cluster.node(update.subject)
+    if not node.departed or node.epoch != update.incident.epoch or not update["rebuilt"].ended:
+        return False
+    update.finish(update.fact.at)
+    return True
+
+
+def _update_back(update: IncidentUpdate) -> None:
+    """Update the "back" stage of an incident. This stage begins when the failed process returns,
+    and ends when every live node considers the member alive.
+    """
+    incident, cluster = update.incident, update.cluster
+    node = cluster.node(update.subject)
+    restarted = node.epoch > incident.epoch
+    if not update["back"].began:
+        at = _returned_at(update, restarted)
+        if not at:
+            code, text = _describe_return_wait(update)
+            update.wait("back", text, code=code)
+            return
+        update.begin("back", at, update.subject)
+    required_epoch = node.epoch if restarted else incident.epoch
+    alive_opinions = {
+        n: o
+        for n, o in update.views.items()
+        if o.state is MemberState.ALIVE and o.epoch >= required_epoch
+    }
+    missing = [n for n in update.views if n not in alive_opinions]
+    if not cluster.live(update.subject):
+        update.wait("back", f"{update.subject} to report", code="reports")
+    elif missing:
+        update.wait(
+            "back",
+            f"{names_with_verb(missing, 'does', 'do')} not report it as alive yet",
+            code="gossip",
+            nodes=missing,
+        )
+    elif alive_opinions and update["back"].open and _is_detected_or_expired(update):
+        last = max(alive_opinions, key=lambda n: (alive_opinions[n].since, n))
+        at = max(update["back"].began, alive_opinions[last].since)
+        if restarted or update["dead"].began or not update["suspected"].began:
+            for name in ("silent", "suspected", "dead"):
+                update.end(name, min(at, update["back"].began), overtaken=True)
+        update.end("hints", at)
+        update.skip("suspected", "dead", "hints", "rebuilt")
+        update.end("back", at, last)
+
+
+def _is_detected_or_expired(update: IncidentUpdate) -> bool:
+    """Return whether to stop waiting for the other nodes to detect a failure.
+
+    The wait ends when a node suspects the member, when the member restarts, or when the member has
+    been back for `UNNOTICED_US`. Until then, a probe might still be about to fail.
+    """
+    return bool(
+        update["suspected"].began
+        or update.cluster.node(update.subject).epoch > update.incident.epoch
+        or update.cluster.at >= update["back"].began + UNNOTICED_US
+    )
+
+
+def _returned_at(update: IncidentUpdate, restarted: bool) -> int:
+    """Return the time at which the failed member came back, or 0 if it is still down."""
+    cluster, incident = update.cluster, update.incident
+    node = cluster.node(update.subject)
+    accused = bool(update.accusing)
+    alive_opinions = [
+        opinion
+        for name, opinion in update.views.items()
+        if opinion.state is MemberState.ALIVE
+        # A node that started after the failure considers the subject alive until gossip corrects
+        # it.
+        and not (
+            accused
+            and opinion.epoch <= incident.epoch
+            and cluster.node(name).started_at > incident.began
+        )
+    ]
+    alive_times = [o.since for o in alive_opinions if o.epoch > incident.epoch]
+    if update["suspected"].began:
+        alive_times += [o.since for o in alive_opinions if o.since > update["suspected"].began]
+    return_times = [at for at in alive_times if at > incident.began]
+    if restarted:
+        return_times.append(node.started_at)
+    if node.present and node.present_since > incident.began:
+        return_times.append(node.present_since)
+    if (
+        not return_times
+        and incident.fault
+        and node.present
+        and cluster.fault_on(update.subject) is None
+    ):
+        return_times.append(update.fact.at)
+    if not node.present or not return_times:
+        return 0
+    return max(incident.began, min(return_times))
+
+
+def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
+    node = update.cluster.node(update.subject)
+    match update.incident.fault:
+        case "kill" if not node.present and update.cluster.fault_on(update.subject) is None:
+            return "first-report", f"the first report from {update.subject}'s new process"
+        case "kill":
+            return "restart", f"{update.subject} to be restarted"
+        case "pause":
+            return "resume", f"{update.subject} to be resumed"
+        case kind if kind in FAULTS and FAULTS[kind].on_links:
+            return "heal", "the network to be healed"
+        case _ if node.present and node.reachable and node.at > update.incident.began:
+            # The subject reports facts, but its peers can't reach it.
+            return "reconnection", "the other nodes to reach it again"
+        case _ if node.present:
+            return "response", f"{update.subject} to respond"
+        case _:
+            return "restart", f"{update.subject} to be restarted"
+
+
+def _handle_false_alarm(update: IncidentUpdate) -> bool:
+    """Check whether the incident is a false alarm, and update it if so. Return True for a false
+    alarm.
+
+    In a false alarm, the member responds again before any node declares it dead, and without having
+    restarted.
+    """
+    node = update.cluster.node(update.subject)
+    accused = bool(update.accusing)
+    if (
+        not update["suspected"].began
+        or update["dead"].began
+        or accused
+        or not update.views
+        or not node.present
+        or node.epoch > update.incident.epoch
+        or (update.incident.fault and not update["back"].began)
+    ):
+        unnoticed = update["back"].ended and update["suspected"].skipped
+        if unnoticed and node.epoch == update.incident.epoch:
+            return _close_false_alarm(update, update["back"].ended)
+        if update.false_alarm:  # A new suspicion or an exit belongs to a separate incident.
+            update.finish(update.fact.at, false_alarm=True)
+            return True
+        return False
+    last = max(update.views, key=lambda n: (update.views[n].since, n))
+    at = max(update.views[last].since, update["suspected"].began)
+    update.end("suspected", at, last)
+    if update["hints"].began:
+        update.begin("back", at, last)
+    update.end("back", at, last)
+    return _close_false_alarm(update, at)
+
+
+def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
+    """Close an incident that was a false alarm. If hints were stored for the member, the incident
+    stays open until they have been delivered. Always return True.
+    """
+    update.false_alarm = True
+    if update["hints"].began:
+        update.end("hints", max(at, update["hints"].began))
+        _update_returned(update)
+        if not update["returned"].settled:
+            return True
+        at = update["returned"].ended
+    update.finish(at, false_alarm=True)
+    return True
+
+
+def _update_returned(update: IncidentUpdate) -> None:
+    """Update the "returned" stage of an incident. In this stage, the recovered member receives its
+    partitions and the writes that were stored for it (hints).
+    """
+    if not update["back"].ended or update["returned"].settled:
+        return
+    cluster, subject = update.cluster, update.subject
+    if not update["hints"].began and not update["rebuilt"].began and not update["returned"].began:
+        update.skip("returned")
+        return
+    update.begin("returned", update["back"].ended, update["back"].witness)
+    hint_counts = cluster.hints_for(subject)
+    remaining = sum(hint_counts.values())
+    removed = bool(update["rebuilt"].began)
+    total = total_hints_to_deliver(update["hints"], update["returned"], remaining, removed=removed)
+    pending_partitions = cluster.node(subject).filling
+    fresh = all(
+        cluster.node(n).pulsed > update["back"].ended
+        for n in (*update.views, subject)
+        if cluster.live(n)
+    )
+    if remaining:
+        update.wait(
+            "returned",
+            f"hints: {remaining:,} of {total:,} on {name_list(hint_counts)}",
+            code="hints-delivered",
+            nodes=hint_counts,
+        )
+    elif pending_partitions:
+        update.wait(
+            "returned",
+            f"{subject} is still receiving {format_partition_count(pending_partitions)}",
+            code="transfers",
+        )
+    elif not fresh:
+        update.wait("returned", "fresh reports", code="reports")
+    else:
+        update.end("returned", update.fact.at, update.fact.node)
+
+
+def _update_trees_clean(update: IncidentUpdate) -> None:
+    """Update the "trees clean" stage of an incident, which tracks anti-entropy repair. The stage
+    ends when the recovered member has compared its data with every other owner and no differences
+    remain.
+    """
+    if not update["back"].ended or not update["returned"].settled or update["trees clean"].settled:
+        return
+    cluster, subject = update.cluster, update.subject
+    since = max(update["back"].ended, update["returned"].ended)
+    live = [name for name in cluster.nodes if name in cluster.living]
+    stale = [n for n in live if cluster.node(n).pulsed <= since]
+    pairs = [
+        (name, comparison)
+        for name in live
+        for comparison in cluster.node(name).trees
+        if comparison.shared
+        and subject in (name, comparison.peer)
+        and cluster.live(comparison.peer)
+    ]
+    if not pairs:
+        if stale:
+            _wait_for_reports(update, "trees clean", stale)
+        else:
+            update.skip("trees clean")  # No live node shares a hash tree with the subject.
+        return
+    update.begin("trees clean", since, update["back"].witness)
+    lagging = {
+        n if n != subject else comparison.peer for n, comparison in pairs if comparison.at <= since
+    }
+    differing = {
+        n if n != subject else comparison.peer for n, comparison in pairs if not comparison.clean
+    }
+    if lagging:
+        possessive = "its" if len(lagging) == 1 else "their"
+        update.wait(
+            "trees clean",
+            f"{name_list(lagging)} to compare {possessive} replicas with {subject}'s",
+            code="tree-comparison",
+            nodes=lagging,
+        )
+    elif differing:
+        update.wait(
+            "trees clean",
+            f"{subject} to repair replicas that differ from {name_list(differing)}",
+            code="tree-repair",
+            nodes=differing,
+        )
+    elif stale:
+        _wait_for_reports(update, "trees clean", stale)
+    else:
+        update.end("trees clean", update.fact.at, update.fact.node)
+
+
+def _wait_for_reports(update: IncidentUpdate, stage: StageName, nodes: list[NodeId]) -> None:
+    update.wait(stage, f"the next report from {name_list(nodes)}", code="reports", nodes=nodes)
+
+
+def _update_one_view(update: IncidentUpdate) -> None:
+    """Update the "one view" stage of an incident. The stage ends when all live nodes agree on the
+    members and the ring.
+    """
+    cluster = update.cluster
+    rejoined = bool(update["back"].ended) and update["returned"].settled
+    replaced = (
+        bool(update["rebuilt"].ended)
+        and not update["back"].began
+        and all(opinion.state is not ALIVE for opinion in update.views.values())
+    )
+    if not rejoined and not replaced:
+        if update["one view"].open:  # The subject is returning, so the ring will change again.
+            update.restart("one view")
+        return
+    since = update["back"].ended if rejoined else update["rebuilt"].ended
+    update.begin("one view", max(since, update["returned"].ended), update.fact.node)
+    live = [name for name in cluster.nodes if name in cluster.living]
+    views = {cluster.node(name).view for name in live}
+    rings = {cluster.node(name).ring for name in live}
+    stale = [n for n in live if cluster.node(n).pulsed < update["one view"].began]
+    subject_node = cluster.node(update.subject)
+    if len(views) > 1:
+        update.wait("one view", f"{len(live)} nodes to agree on the members", code="same-members")
+    elif len(rings) > 1:
+        update.wait("one view", f"{len(live)} nodes to use the same ring", code="same-ring")
+    # The subject is a replica that is still syncing.
+    elif rejoined and subject_node.table is not None and subject_node.filling:
+        update.wait(
+            "one view",
+            f"{update.subject} to replicate {format_partition_count(subject_node.filling)} from its master",
+            code="transfers",
+        )
+    elif stale:
+        _wait_for_reports(update, "one view", stale)
+    elif live:
+        update.end("one view", update.fact.at, update.fact.node)
+    if not update["one view"].ended:
+        return
+    if not rejoined:
+        update.ended = update["one view"].ended
+    elif update["trees clean"].settled:
+        update.finish(max(update["one view"].ended, update["trees clean"].ended))

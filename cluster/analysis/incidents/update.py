@@ -1,0 +1,177 @@
+"""The operations with which a rule begins, ends or skips the stages of an incident."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
+from cluster.analysis.incidents.model import (
+    Incident,
+    IncidentStage,
+    StageName,
+    WaitCode,
+)
+from cluster.facts import (
+    Fact,
+    FactId,
+)
+from cluster.membership.members import NOBODY, SUSPECT, MemberState, NodeId
+
+CAUSES_MAX: Final = 4
+REMOVED: Final = MemberState.REMOVED
+
+
+class IncidentUpdate:
+    """A mutable copy of an incident, which is used while the incident's stages are updated.
+    `stages` lists the stages in order.
+    """
+
+    def __init__(self, incident: Incident, cluster: ObservedCluster, fact: Fact) -> None:
+        self.incident = incident
+        self.cluster = cluster
+        self.fact = fact
+        self.subject = incident.subject
+        self.stages: dict[StageName, IncidentStage] = {
+            stage.name: stage for stage in incident.stages
+        }
+        self.views = cluster.observers(incident.subject)
+        self.ended = incident.ended
+        self.false_alarm = incident.false_alarm
+        self.declarations = incident.declarations
+        self.accusing = {n: o for n, o in self.views.items() if SUSPECT <= o.state <= REMOVED}
+        """Opinions that consider the subject suspect, dead or removed, in any epoch."""
+        accusers = len(self.accusing)
+        self.confirmed = incident.confirmed or accusers > len(self.views) - accusers + 1
+
+    def __getitem__(self, name: StageName) -> IncidentStage:
+        return self.stages[name]
+
+    def begin(
+        self, name: StageName, at: int, witness: NodeId, causes: tuple[FactId, ...] = ()
+    ) -> None:
+        """Begin a stage, unless it has already begun or was skipped.
+
+        `witness` is the node that observed the start. If `causes` is empty and that node reported
+        the current fact, the fact is recorded as the cause.
+        """
+        if not self.stages[name].began and not self.stages[name].skipped:
+            causes = causes or self._causes(witness)
+            self._put(replace(self.stages[name], began=at, witness=witness, causes=causes))
+
+    def end(
+        self, name: StageName, at: int, witness: NodeId = NOBODY, *, overtaken: bool = False
+    ) -> None:
+        stage = self.stages[name]
+        if not stage.open:
+            return
+        self._put(
+            replace(
+                stage,
+                ended=max(at, stage.began),
+                witness=witness or stage.witness,
+                causes=self._causes(witness) or stage.causes,
+                waiting_on="",
+                wait_code="",
+                wait_nodes=(),
+                overtaken=overtaken,
+                due=0,
+            )
+        )
+
+    def restart(self, name: StageName) -> None:
+        """Reset a stage to its initial state, discarding its progress."""
+        self._put(IncidentStage(name))
+
+    def move_transition_earlier(
+        self, before: StageName, name: StageName, at: int, witness: NodeId
+    ) -> None:
+        """Move the boundary between two consecutive stages back to the time `at`. The stage
+        `before` then ends at that time, and the open stage `name` starts.
+
+        This is necessary because events from different nodes can arrive slightly out of order.
+        """
+        old, stage = self.stages[before], self.stages[name]
+        if stage.open and old.began <= at < stage.began:
+            causes = self._causes(witness)
+            self._put(replace(old, ended=at, witness=witness, causes=causes or old.causes))
+            self._put(replace(stage, began=at, witness=witness, causes=causes or stage.causes))
+
+    def skip(self, *names: StageName) -> None:
+        """Mark the named stages as skipped, except those that have already begun."""
+        for name in names:
+            if not self.stages[name].began:
+                self._put(
+                    replace(
+                        self.stages[name], skipped=True, waiting_on="", wait_code="", wait_nodes=()
+                    )
+                )
+
+    def wait(
+        self,
+        name: StageName,
+        sentence: str,
+        due: int = 0,
+        *,
+        code: WaitCode = "",
+        nodes: Iterable[NodeId] = (),
+    ) -> None:
+        """Record what a stage is waiting for, unless the stage has ended or was skipped."""
+        stage = self.stages[name]
+        if stage.settled:
+            return
+        wait_nodes = tuple(sorted(nodes))
+        waiting = replace(
+            stage, waiting_on=sentence, due=due, wait_code=code, wait_nodes=wait_nodes
+        )
+        if waiting != stage:
+            self._put(waiting)
+
+    def count(self, name: StageName, number: int) -> None:
+        if self.stages[name].count != number:
+            self._put(replace(self.stages[name], count=number))
+
+    def record_declarations(self, opinions: Mapping[NodeId, Opinion]) -> None:
+        """Record the time at which each node declared the failed member dead. The times must be
+        saved now, because a node overwrites them when the member's state changes again.
+        """
+        known = dict(self.declarations)
+        self.declarations += tuple(
+            (name, opinion.since)
+            for name, opinion in sorted(opinions.items())
+            if opinion.state is MemberState.DEAD and name not in known
+        )
+
+    def finish(self, at: int, *, false_alarm: bool = False) -> None:
+        """Close the incident by ending its open stages and skipping those that haven't begun."""
+        for name in list(self.stages):
+            self.end(name, at, overtaken=True)
+            self.skip(name)
+        self.ended = at
+        self.false_alarm = false_alarm
+
+    def result(self) -> Incident:
+        """Return the updated incident, or the original object if nothing has changed."""
+        stages = tuple(self.stages.values())
+        old = self.incident
+        state = stages, self.ended, self.confirmed, self.declarations
+        if state == (old.stages, old.ended, old.confirmed, old.declarations):
+            return old
+        return replace(
+            old,
+            stages=stages,
+            ended=self.ended,
+            false_alarm=self.false_alarm,
+            confirmed=self.confirmed,
+            declarations=self.declarations,
+        )
+
+    def _put(self, stage: IncidentStage) -> None:
+        self.stages[stage.name] = stage
+
+    def _causes(self, witness: NodeId) -> tuple[FactId, ...]:
+        if witness != self.fact.node:
+            return ()
+        return (self.fact.id, *self.fact.causes)[:CAUSES_MAX]

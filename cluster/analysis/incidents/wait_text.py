@@ -1,0 +1,20 @@
+"""Phrases for the text that says what a stage is waiting for."""
+
+from __future__ import annotations
+
+from cluster.membership.members import NodeId
+
+
+def name_list(who: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
+    """Format node names as "n1 n2 n5", or as a count such as "8 nodes" if there are more than five."""
+    if len(who) > 5:
+        return f"{len(who)} nodes"
+    return " ".join(sorted(who, key=lambda name: (len(name), name)))
+
+
+def names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
+    return f"{name_list(nodes)} {singular if len(nodes) == 1 else plural}"
+
+
+def format_partition_count(count: int) -> str:
+    return "1 partition" if count == 1 else f"{count} partitions"

@@ -1,0 +1,1 @@
+"""The linearizability checker, whose entry point is `check.check_linearizable`."""

@@ -1,0 +1,121 @@
+"""A linearizability checker that reports each anomaly with a small counterexample.
+
+A history is linearizable if the history of each key is (Herlihy and Wing, "Linearizability", 1990),
+so each key is checked as a separate register. The checker looks for a total order of the operations
+that is consistent with the values that clients read and with real time. It answers "yes" only if it
+finds an order, and "no" only with a counterexample that a person can verify. Counters and sets are
+skipped and counted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from cluster.analysis.history import HISTORY_CHECK, ClientOperation, by_key
+from cluster.analysis.linearizability.anomalies import Anomaly, impossible_read, name_anomaly
+from cluster.analysis.linearizability.counterexamples import (
+    find_contradiction,
+    shrink_counterexample,
+)
+from cluster.analysis.linearizability.search import OrderAnswer, find_order, steps_of
+from cluster.analysis.losses import KeyHistory
+
+
+class KeyVerdict(Struct, frozen=True):
+    key: str
+    linearizable: OrderAnswer
+    operations: int
+    """Number of operations that were checked, which excludes rejected writes and reads without a
+    result.
+    """
+    states: int = 0
+    """Number of states that the search visited."""
+    anomaly: Anomaly | None = None
+    """The anomaly that was found. It is set if and only if `linearizable` is "no"."""
+
+
+class HistoryVerdict(Struct, frozen=True):
+    verdicts: tuple[KeyVerdict, ...]
+    left_out: int
+    """Number of keys that were skipped because they are counters or sets."""
+
+    @property
+    def result(self) -> OrderAnswer:
+        """The overall result: "no" if any key isn't linearizable, otherwise "undecided" if any key
+        is undecided, otherwise "yes".
+        """
+        answers: set[OrderAnswer] = {verdict.linearizable for verdict in self.verdicts}
+        return "no" if "no" in answers else "undecided" if "undecided" in answers else "yes"
+
+    @property
+    def anomalies(self) -> tuple[Anomaly, ...]:
+        """One anomaly for each key that isn't linearizable, in order of occurrence."""
+        anomalies = [v.anomaly for v in self.verdicts if v.anomaly is not None]
+        return tuple(sorted(anomalies, key=lambda anomaly: anomaly.shown_at))
+
+
+def check_linearizable(
+    operations: Iterable[ClientOperation],
+    *,
+    complete: bool = True,
+    states_max: int = HISTORY_CHECK.states_max,
+) -> HistoryVerdict:
+    """Check whether the history of each register is linearizable.
+
+    Set `complete` to false if the history might be missing some writes. A key is then reported as
+    undecided if it has a value that no known write produced.
+    """
+    keys = by_key(operations)
+    registers = {
+        key: key_operations
+        for key, key_operations in keys.items()
+        if all(op.kind in ("write", "read", "delete") for op in key_operations)
+    }
+    verdicts = tuple(
+        check_key(key, key_operations, complete=complete, states_max=states_max)
+        for key, key_operations in registers.items()
+    )
+    return HistoryVerdict(verdicts, len(keys) - len(registers))
+
+
+def check_key(
+    key: str,
+    operations: list[ClientOperation],
+    *,
+    complete: bool = True,
+    states_max: int = HISTORY_CHECK.states_max,
+) -> KeyVerdict:
+    relevant = [d for d in operations if (d.possible if d.changes else d.outcome == "ok")]
+    anomaly = impossible_read(KeyHistory(operations, siblings=False, complete=complete))
+    if anomaly is not None:
+        return KeyVerdict(key, "no", len(relevant), 0, anomaly)
+    written = {op.value for op in relevant if op.kind == "write"}
+    if any(value not in written for op in relevant for value in op.told):
+        return KeyVerdict(key, "undecided", len(relevant))
+    core = find_contradiction(relevant)
+    if core:
+        return KeyVerdict(key, "no", len(relevant), 0, name_anomaly(core, relevant))
+    result = find_order(steps_of(relevant), states_max)
+    if result.answer == "no":
+        core = shrink_counterexample(relevant, states_max, HISTORY_CHECK.core_tries_max)
+        return KeyVerdict(key, "no", len(relevant), result.states, name_anomaly(core, relevant))
+    return KeyVerdict(key, result.answer, len(relevant), result.states)
+
+
+def with_final_reads(
+    operations: Iterable[ClientOperation], final: dict[str, tuple[str, ...]], at: int
+) -> list[ClientOperation]:
+    """Return the history with one extra read per key, which returns the key's final value. These
+    reads let the checker detect lost writes.
+
+    `at` must be later than all operations. The added reads use the client numbers -1, -2 and so on.
+    """
+    history = list(operations)
+    number = max((op.number for op in history), default=0)
+    history += [
+        ClientOperation(number + index, -index, "read", key, at, at + 1, "ok", told=values)
+        for index, (key, values) in enumerate(final.items(), 1)
+    ]
+    return history

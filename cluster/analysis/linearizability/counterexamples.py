@@ -1,0 +1,186 @@
+"""Small counterexamples to linearizability."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Sequence
+from itertools import accumulate
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.analysis.history import NEVER, ClientOperation, sort_by_start
+from cluster.analysis.linearizability.search import find_order, steps_of
+
+
+class ValueCluster(Struct, frozen=True):
+    """A group of operations that consists of the only write of a value and all reads of that value."""
+
+    operations: tuple[ClientOperation, ...]
+    settled: int
+    """Earliest end time of the operations, by which the value had been written. It is -1 for the
+    initial state.
+    """
+    needed: int
+    """Latest start time of the operations. The value hadn't been overwritten by this time."""
+
+    def witnesses(self, other: ValueCluster) -> list[ClientOperation]:
+        """Return the operations that prove a violation of linearizability. They show that this
+        group of operations must come both before and after the group `other`, which is impossible.
+        """
+        after = [op for op in self.operations if op.invoked > other.settled]
+        witnesses = [op for op in self.operations if op.changes]
+        if self.settled >= 0:
+            witnesses.append(min(self.operations, key=lambda op: op.surely_over))
+        witnesses.append(min(after, key=lambda op: op.ended or NEVER))
+        return witnesses
+
+
+def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOperation, ...]:
+    """Look for two values that must each have been written before the other, which is impossible.
+    Return the operations that prove this contradiction.
+
+    Return an empty tuple if there is no such pair of values. If there are several pairs, choose the
+    pair that occurred first.
+    """
+    ranked = sorted(find_value_clusters(operations), key=lambda cluster: cluster.settled)
+    latest: list[tuple[ValueCluster, ...]] = [()]
+    """Element n contains the two clusters with the latest `needed` time among the first n clusters.
+    """
+    for cluster in ranked:
+        top = sorted((*latest[-1], cluster), key=lambda c: c.needed, reverse=True)
+        latest.append(tuple(top[:2]))
+    best: tuple[int, ValueCluster, ValueCluster] | None = None
+    reach = 0
+    for cluster_a in sorted(ranked, key=lambda cluster: cluster.needed):
+        while reach < len(ranked) and ranked[reach].settled < cluster_a.needed:
+            reach += 1
+        for cluster_b in latest[reach]:
+            if cluster_b is not cluster_a and cluster_b.needed > cluster_a.settled:
+                visible_at = max(cluster_a.needed, cluster_b.needed)
+                if best is None or visible_at < best[0]:
+                    best = visible_at, cluster_a, cluster_b
+    if best is None:
+        return ()
+    return sort_by_start(*best[1].witnesses(best[2]), *best[2].witnesses(best[1]))
+
+
+def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
+    """Group each write with the reads of its value, for every value that was written exactly once.
+
+    If the key was never deleted, the reads that found no value also form a group.
+    """
+    groups: dict[str | None, list[ClientOperation]] = {}
+    writes: dict[str | None, int] = {}
+    for op in operations:
+        value = op.value if op.kind == "write" else next(iter(op.told), None)
+        groups.setdefault(None if op.kind == "delete" else value, []).append(op)
+        if op.changes:
+            times = 2 if op.again or op.kind == "delete" else 1
+            writes[value] = writes.get(value, 0) + times
+    return [
+        ValueCluster(
+            tuple(group),
+            -1 if value is None else min(op.surely_over for op in group),
+            max(op.invoked for op in group),
+        )
+        for value, group in groups.items()
+        if writes.get(value, 0) == (0 if value is None else 1)
+    ]
+
+
+def shrink_counterexample(
+    operations: Sequence[ClientOperation], states_max: int, tries_max: int
+) -> tuple[ClientOperation, ...]:
+    """Reduce a non-linearizable history to a small subset that is still not linearizable.
+
+    The reduction stops after `tries_max` searches. Operations are not removed if the search is
+    undecided.
+    """
+    tries = 0
+
+    def is_counterexample(subset: Sequence[ClientOperation]) -> bool:
+        nonlocal tries
+        tries += 1
+        return find_order(steps_of(subset), states_max).answer == "no"
+
+    kept = _shortest_failing_prefix(
+        sorted(operations, key=lambda op: op.ended or NEVER), is_counterexample
+    )
+    width = max(1, len(kept) // 2)
+    while width and tries < tries_max:
+        at = 0
+        while at < len(kept) and tries < tries_max:
+            fewer = _remove_operations(kept, kept[at : at + width])
+            if len(fewer) < len(kept) and is_counterexample(fewer):
+                kept = fewer
+            else:
+                at += width
+        width //= 2
+    return sort_by_start(*kept)
+
+
+def _shortest_failing_prefix(
+    ended: list[ClientOperation], is_counterexample: Callable[[Sequence[ClientOperation]], bool]
+) -> list[ClientOperation]:
+    """Return the shortest prefix of the history that isn't linearizable. The operations are ordered
+    by end time.
+
+    Writes that are in progress at the end of the prefix are included with an unknown outcome. This
+    ensures that every prefix of a linearizable history is linearizable.
+    """
+    low, high = 1, len(ended)
+    while low < high:
+        middle = (low + high) // 2
+        if is_counterexample(_take_prefix(ended, middle)):
+            high = middle
+        else:
+            low = middle + 1
+    return _take_prefix(ended, high)
+
+
+def _take_prefix(ended: list[ClientOperation], count: int) -> list[ClientOperation]:
+    now = ended[count - 1].ended or NEVER
+    in_progress = [op for op in ended[count:] if op.changes and op.invoked <= now]
+    return [*ended[:count], *(_as_pending(op) for op in in_progress)]
+
+
+def _as_pending(op: ClientOperation) -> ClientOperation:
+    return replace(op.plain(), ended=0, outcome="maybe", again=False) if op.outcome == "ok" else op
+
+
+def _remove_operations(
+    operations: list[ClientOperation], removed: list[ClientOperation]
+) -> list[ClientOperation]:
+    """Return the operations without `removed` and without the operations that depend on them.
+
+    Removing a write also removes all reads and other writes of its value. Removing a delete also
+    removes the reads of an absent key that the delete might explain.
+    """
+    numbers = {op.number for op in removed}
+    values = {op.value for op in removed if op.kind == "write"}
+    remaining = [
+        op
+        for op in operations
+        if op.number not in numbers
+        and not (op.kind == "write" and op.value in values)
+        and not (op.kind == "read" and op.told and op.told[0] in values)
+    ]
+    deletes = [op for op in removed if op.kind == "delete"]
+    if not deletes:
+        return remaining
+    certain_writes = sorted(
+        (d.ended, d.invoked) for d in remaining if d.changes and d.surely_over < NEVER
+    )
+    began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
+
+    def may_explain(read: ClientOperation) -> bool:
+        """Return whether one of the deletes could be the reason that the read found no value.
+
+        That is the case if the delete began before the read ended, and no write is known to lie
+        between them.
+        """
+        between = began[bisect_left(certain_writes, (read.invoked, -1))]
+        return any(d.invoked <= read.ended and d.surely_over >= between for d in deletes)
+
+    return [d for d in remaining if d.kind != "read" or d.told or not may_explain(d)]

@@ -1,0 +1,209 @@
+"""The search for a linearization."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.analysis.history import NEVER, ClientOperation
+
+OrderAnswer = Literal["yes", "no", "undecided"]
+ABSENT: Final = ""
+"""The value of a register that was never written or was deleted. It can't equal a real value,
+because `steps_of` prefixes real values with "=".
+"""
+_UNNEEDED: Final = "?"
+"""Placeholder for any value that no remaining read needs, so that equivalent search states compare
+equal.
+"""
+
+
+class OrderedStep(Struct, frozen=True):
+    """One read or write of a register, in the form that the linearizability check uses."""
+
+    value: str
+    """The value that was written or read."""
+    reads: bool
+    invoked: int
+    ended: int
+    """End time in microseconds. `NEVER` means that the step can take effect at any later time, or
+    not at all.
+    """
+
+
+class SearchResult(Struct, frozen=True):
+    answer: OrderAnswer
+    states: int
+    """Number of search states that were visited."""
+
+
+def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
+    """Convert the operations on one register to the input of the linearizability check.
+
+    Failed writes and reads that have no result are omitted. Each read must have returned at most
+    one value.
+    """
+    steps: list[OrderedStep] = []
+    for op in operations:
+        if op.kind == "read":
+            if op.outcome == "ok":
+                value = _prefix_value(op.told[0]) if op.told else ABSENT
+                steps.append(OrderedStep(value, True, op.invoked, op.ended))
+        elif op.possible:
+            value = _prefix_value(op.value) if op.kind == "write" else ABSENT
+            ended = op.ended if op.outcome == "ok" else NEVER
+            steps.append(OrderedStep(value, False, op.invoked, ended))
+            if op.again:
+                steps.append(OrderedStep(value, False, op.invoked, NEVER))
+    return steps
+
+
+def _prefix_value(value: str) -> str:
+    return "=" + value
+
+
+def find_order(steps: Sequence[OrderedStep], states_max: int) -> SearchResult:
+    """Search for a linearization of the steps. The result is "undecided" if the search would visit
+    more than `states_max` states.
+    """
+    search = _Search(_simplify_steps(steps))
+    visited: set[_State] = set()
+    stack: list[Iterator[_State]] = [iter([search.forced(0, ABSENT)])]
+    while stack:
+        state = next(stack[-1], None)
+        if state is None:
+            stack.pop()
+        elif search.complete(state):
+            return SearchResult("yes", len(visited) + 1)
+        elif state not in visited:
+            if len(visited) >= states_max:
+                return SearchResult("undecided", len(visited))
+            visited.add(state)
+            stack.append(search.next(state))
+    return SearchResult("no", len(visited))
+
+
+_State = tuple[int, str]
+"""A search state: a bit mask of the placed steps, and the register's value after those steps."""
+
+
+class _Search:
+    """A search for a valid sequential order of the operations on one register. The operations are
+    sorted by start time, and a set of operations is stored as a bit mask.
+    """
+
+    def __init__(self, steps: Sequence[OrderedStep]) -> None:
+        self._steps = sorted(steps, key=lambda step: step.invoked)
+        self._all = (1 << len(steps)) - 1
+        self._required = 0
+        """Bit mask of the steps that are known to have taken effect."""
+        self._reads: dict[str, int] = {}
+        self._writes: dict[str, int] = {}
+        for index, step in enumerate(self._steps):
+            bit = 1 << index
+            if step.ended != NEVER:
+                self._required |= bit
+            kind = self._reads if step.reads else self._writes
+            kind[step.value] = kind.get(step.value, 0) | bit
+
+    def complete(self, state: _State) -> bool:
+        return not self._required & ~state[0]
+
+    def forced(self, placed: int, value: str) -> _State:
+        """Extend a partial ordering with the operations that can safely come next, such as reads of
+        the current value. These operations need no backtracking. Return the new search state.
+        """
+        while True:
+            candidates = self._candidates(placed)
+            matching_reads = [
+                p for p in candidates if self._steps[p].reads and self._steps[p].value == value
+            ]
+            for index in matching_reads:
+                placed |= 1 << index
+            if matching_reads:
+                continue
+            if self._pending_reads(value, placed):
+                return placed, value
+            unread_write = next((p for p in candidates if self._is_unread_write(p, placed)), None)
+            if unread_write is None:
+                return placed, _UNNEEDED
+            placed |= 1 << unread_write
+            value = self._steps[unread_write].value
+
+    def next(self, state: _State) -> Iterator[_State]:
+        """Yield each search state that results from appending one more write to the order. Writes
+        that ended earlier are tried first.
+        """
+        placed, value = state
+        if self._pending_reads(value, placed) and not self._writes.get(value, 0) & ~placed:
+            return
+        candidates = [p for p in self._candidates(placed) if not self._steps[p].reads]
+        tried: set[str] = set()
+        for index in sorted(candidates, key=lambda p: self._steps[p].ended):
+            step = self._steps[index]
+            if step.ended == NEVER:
+                if step.value in tried or not self._pending_reads(step.value, placed):
+                    continue
+                tried.add(step.value)
+            yield self.forced(placed | 1 << index, step.value)
+
+    def _candidates(self, placed: int) -> list[int]:
+        """Return the indexes of the operations that can come next in the order, sorted by start
+        time.
+        """
+        remaining = self._all & ~placed
+        limit = NEVER
+        indexes: list[int] = []
+        while remaining:
+            bit = remaining & -remaining
+            index = bit.bit_length() - 1
+            step = self._steps[index]
+            if step.invoked > limit:
+                break
+            indexes.append(index)
+            limit = min(limit, step.ended)
+            remaining ^= bit
+        return [index for index in indexes if self._steps[index].invoked <= limit]
+
+    def _pending_reads(self, value: str, placed: int) -> int:
+        """Return the reads of `value` that the search hasn't placed in its ordering yet, as a bit
+        mask.
+        """
+        return self._reads.get(value, 0) & ~placed
+
+    def _is_unread_write(self, index: int, placed: int) -> bool:
+        step = self._steps[index]
+        return not (step.reads or step.ended == NEVER or self._pending_reads(step.value, placed))
+
+
+def _simplify_steps(steps: Sequence[OrderedStep]) -> list[OrderedStep]:
+    """Simplify the input of the search by removing writes that have an unknown outcome and were
+    never read.
+
+    If a value has exactly one write, also narrow the time intervals of that write and its reads.
+    """
+    read_by: dict[str, int] = {}
+    written: dict[str, list[OrderedStep]] = {}
+    for step in steps:
+        if step.reads:
+            read_by[step.value] = min(read_by.get(step.value, NEVER), step.ended)
+        else:
+            written.setdefault(step.value, []).append(step)
+    simplified: list[OrderedStep] = []
+    for step in steps:
+        has_one_write = step.value != ABSENT and len(written.get(step.value, ())) == 1
+        if step.reads:
+            write_start = written[step.value][0].invoked if has_one_write else step.invoked
+            simplified.append(
+                OrderedStep(step.value, True, max(step.invoked, write_start), step.ended)
+            )
+        elif step.value in read_by:
+            first_read_end = read_by[step.value] if has_one_write else NEVER
+            simplified.append(
+                OrderedStep(step.value, False, step.invoked, min(step.ended, first_read_end))
+            )
+        elif step.ended != NEVER:
+            simplified.append(step)
+    return simplified

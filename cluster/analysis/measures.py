@@ -1,0 +1,181 @@
+"""Compute the metrics of a run in the same way for every architecture, whether simulated or real.
+Linearizability is checked separately, in `linearizability`.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from cluster.analysis.availability import NO_OUTAGE, Availability, Outage, OutcomeCounts
+from cluster.analysis.history import HISTORY_CHECK, NEVER, RunHistory, by_key
+from cluster.analysis.losses import (
+    KeyHistory,
+    LostWrite,
+    StaleRead,
+    UnexplainedValue,
+    counts_missing,
+)
+from cluster.analysis.masters import dual_master_us, shared_terms
+from cluster.membership.members import NodeId
+
+
+class KeyMoves(Struct, frozen=True):
+    """Statistics on the replicas that moved during a membership change.
+
+    A replica has moved if it is on a node that didn't store the key before. A replica that was only
+    dropped doesn't count.
+    """
+
+    keys: int = 0
+    """Number of keys that existed both before and after the change."""
+    places: int = 0
+    """Number of replicas of those keys after the change."""
+    keys_moved: int = 0
+    """Number of keys of which at least one replica moved."""
+    places_moved: int = 0
+    needlessly: int = 0
+    """Number of replicas that moved to a node that was already a member."""
+
+    @property
+    def keys_share(self) -> float:
+        return self.keys_moved / self.keys if self.keys else 0.0
+
+    @property
+    def places_share(self) -> float:
+        return self.places_moved / self.places if self.places else 0.0
+
+
+def count_moves(
+    before: Mapping[str, tuple[NodeId, ...]], after: Mapping[str, tuple[NodeId, ...]]
+) -> KeyMoves:
+    """Count the replicas that moved between two maps from keys to owners. Keys that aren't in both
+    maps are ignored.
+    """
+    previous_members = {node for owners in before.values() for node in owners}
+    keys = replicas = keys_moved = replicas_moved = avoidable_moves = 0
+    for key, owners in after.items():
+        old_owners = before.get(key)
+        if old_owners is None:
+            continue
+        new = [node for node in owners if node not in old_owners]
+        keys += 1
+        replicas += len(owners)
+        keys_moved += bool(new)
+        replicas_moved += len(new)
+        avoidable_moves += sum(node in previous_members for node in new)
+    return KeyMoves(keys, replicas, keys_moved, replicas_moved, avoidable_moves)
+
+
+class Measures(Struct, frozen=True):
+    """The metrics of one run. Counts are exact, but each list of examples is limited to
+    `HistoryCheckConfig.named_max` entries.
+    """
+
+    began: int
+    until: int
+    total: OutcomeCounts
+    """Outcome counts of all operations."""
+    buckets: tuple[OutcomeCounts, ...]
+    """Outcome counts per time bucket, by the start time of the operations."""
+    longest_outage: Outage = NO_OUTAGE
+    acknowledged: int = 0
+    """Number of acknowledged writes and deletes of registers."""
+    unread: int = 0
+    """Number of acknowledged writes whose key couldn't be read at the end of the run. They don't
+    count as lost.
+    """
+    lost_count: int = 0
+    lost: tuple[LostWrite, ...] = ()
+    reads: int = 0
+    """Number of successful reads of registers."""
+    stale_count: int = 0
+    stale: tuple[StaleRead, ...] = ()
+    nowhere_count: int = 0
+    """Number of observed values that no write explains."""
+    nowhere: tuple[UnexplainedValue, ...] = ()
+    counts_missing: int = 0
+    """Total amount by which the final counter values are too low."""
+    moved: KeyMoves = KeyMoves()
+    dual_master_us: int = 0
+    shared_terms: tuple[int, ...] = ()
+    """Terms that had more than one master. A correct election never produces such a term."""
+
+    @property
+    def availability(self) -> float | None:
+        """Fraction of all operations that succeeded, or None if there were no operations."""
+        return self.total.share
+
+
+def measure(
+    evidence: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, within_us: int = 0
+) -> Measures:
+    """Compute the metrics of a run from its history. `Availability` describes `bucket_us` and
+    `within_us`.
+    """
+    operations = evidence.operations
+    began = evidence.began or min((op.invoked for op in operations), default=0)
+    last = max((max(op.invoked, op.ended) for op in operations), default=began)
+    until = evidence.until or last
+    availability = Availability(began, bucket_us, within_us)
+    waiting = deque(sorted(operations, key=lambda op: (op.invoked, op.number)))
+    completed: set[int] = set()
+    for op in sorted(operations, key=lambda op: (op.ended or NEVER, op.number)):
+        completed.add(op.number)
+        while waiting and waiting[0].number in completed:
+            waiting.popleft()
+        availability.add(op, waiting[0].invoked if waiting else None)
+    outage = availability.longest_outage(max(until, last))
+    writes = _check_writes(evidence)
+    return Measures(
+        began=began,
+        until=until,
+        total=availability.total,
+        buckets=availability.buckets(),
+        longest_outage=outage,
+        acknowledged=writes.acknowledged,
+        unread=writes.unread,
+        lost_count=len(writes.lost),
+        lost=tuple(writes.lost[: HISTORY_CHECK.named_max]),
+        reads=writes.reads,
+        stale_count=len(writes.stale),
+        stale=tuple(writes.stale[: HISTORY_CHECK.named_max]),
+        nowhere_count=len(writes.nowhere),
+        nowhere=tuple(writes.nowhere[: HISTORY_CHECK.named_max]),
+        counts_missing=writes.counts_missing,
+        moved=count_moves(evidence.owners_before, evidence.owners_after),
+        dual_master_us=dual_master_us(evidence.reigns, until),
+        shared_terms=shared_terms(evidence.reigns),
+    )
+
+
+class _WriteChecks(Struct):
+    lost: list[LostWrite] = []
+    stale: list[StaleRead] = []
+    nowhere: list[UnexplainedValue] = []
+    acknowledged: int = 0
+    unread: int = 0
+    reads: int = 0
+    counts_missing: int = 0
+
+
+def _check_writes(evidence: RunHistory) -> _WriteChecks:
+    checks = _WriteChecks()
+    for key, operations in by_key(evidence.operations).items():
+        if any(op.kind not in ("write", "read", "delete") for op in operations):
+            if key in evidence.totals:
+                checks.counts_missing += counts_missing(operations, evidence.totals[key])
+            continue
+        key_history = KeyHistory(operations, siblings=evidence.siblings, complete=evidence.complete)
+        final = evidence.final.get(key)
+        checks.acknowledged += len(key_history.acknowledged)
+        checks.reads += len(key_history.reads)
+        if final is None:
+            checks.unread += len(key_history.acknowledged)
+        else:
+            checks.lost += key_history.lost(final)
+        checks.stale += key_history.stale()
+        checks.nowhere += key_history.unexplained_values(final)
+    return checks

@@ -1,0 +1,107 @@
+"""Poll the nodes of a local cluster to find out whether they are ready to serve clients."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from time import monotonic_ns
+from typing import Final
+
+from cluster.api.http_client import HttpApiError, LocalApiClient
+from cluster.config import (
+    ArchitectureConfig,
+    RingConfig,
+)
+from cluster.facts import SnapshotTaken
+from cluster.lab.processes import (
+    LabNodes,
+)
+from cluster.lab.progress import Progress
+from cluster.membership.members import Address, MemberState, NodeId
+from cluster.store.ring import build_layout
+from cluster.undecodable import UNDECODABLE
+
+
+async def is_serving(
+    window: Address,
+    names: frozenset[NodeId],
+    architecture: ArchitectureConfig,
+    *,
+    others_away: bool = False,
+) -> bool:
+    """Return whether a node is ready to serve clients in a cluster that consists of `names`.
+
+    The node's ring must have the expected members, and no partition transfer may be in progress. In
+    an architecture with a master, the node must also know the master and see all other nodes as
+    alive. If `others_away` is true, the cluster may have additional members that are not running.
+    """
+    snapshot = await _snapshot(window)
+    if snapshot is None or snapshot.filling:
+        return False
+    expected_members = frozenset(build_layout(architecture, RingConfig(), tuple(names)).members)
+    ring_members = frozenset(snapshot.ring.members)
+    alive = {
+        member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
+    }
+    known = frozenset((*alive, snapshot.name))
+    if others_away:
+        ring_complete, members_visible = expected_members <= ring_members, names <= known
+    else:
+        ring_complete, members_visible = (
+            expected_members == ring_members,
+            names == known or architecture.kind == "masterless",
+        )
+    # A newly elected master leads only after it has read the state of a majority.
+    rule = snapshot.rule
+    has_master = bool(rule.master) and (rule.master != snapshot.name or rule.leads)
+    return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
+
+
+async def master_term(window: Address) -> int:
+    """Ask a node whether it is the master, and return its election term if so. Return 0 if the node
+    is not the master or doesn't respond.
+
+    If the architecture has no elections, the master's term is 1.
+    """
+    snapshot = await _snapshot(window)
+    return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
+
+
+async def has_no_hints(window: Address) -> bool:
+    """Return whether a node responds and has no writes left to deliver by hinted handoff."""
+    snapshot = await _snapshot(window)
+    return snapshot is not None and not any(depth.count for depth in snapshot.hints)
+
+
+async def wait_for_all(
+    nodes: LabNodes, checks: Callable[[], Iterable[Awaitable[bool]]], timeout_ns: int
+) -> bool:
+    """Repeat the checks until all of them pass. Return False if no data has moved between the
+    nodes for `timeout_ns`.
+    """
+    progress = Progress()
+    advanced_at = sampled_at = monotonic_ns()
+    while not all(await asyncio.gather(*checks())):
+        if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
+            requests = (_snapshot(node.window) for node in nodes.running())
+            snapshots = await asyncio.gather(*requests)
+            sampled_at = monotonic_ns()
+            if progress.advanced(filter(None, snapshots)):
+                advanced_at = sampled_at
+            elif sampled_at - advanced_at >= timeout_ns:
+                return False
+        await asyncio.sleep(POLL_INTERVAL_S)
+    return True
+
+
+async def _snapshot(http_address: Address) -> SnapshotTaken | None:
+    """Fetch a node's snapshot, or return None if the request fails."""
+    try:
+        return (await LocalApiClient(http_address).snapshot())[1]
+    except (HttpApiError, *UNDECODABLE):
+        return None
+
+
+PROGRESS_SAMPLES: Final = 20
+"""Number of times that a wait checks for progress within its timeout."""
+POLL_INTERVAL_S = 0.05

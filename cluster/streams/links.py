@@ -1,0 +1,168 @@
+"""The two ends of a link between pipeline stages."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+
+from cluster.config import FlowConfig
+from cluster.messages import FlowDemand, FlowItem
+
+
+class Inlet:
+    """The receiving end of a link between two pipeline stages."""
+
+    def __init__(self, config: FlowConfig) -> None:
+        self._config = config
+        self.link = 0
+        """Number of the current link, or 0 if no link has been opened."""
+        self.epoch = 0
+        """The sender's boot epoch when the link was opened."""
+        self.asked = 0
+        self.got = 0
+        """Number of items received on the current link."""
+        self.had = 0
+        """Number of items received on all links since the sender started."""
+        self.broken = False
+        """Whether the link has failed. The next periodic check opens a new one."""
+        self._sent = 0
+        """Number of items that the sender reports having sent on the current link."""
+        self._stuck_at = -1
+        self._floor = 0
+        self._early: set[int] = set()
+
+    def renew(self, link: int, epoch: int) -> None:
+        """Start a new link to the upstream stage, with no items requested yet. Items that still
+        arrive on the previous link are ignored.
+        """
+        if epoch != self.epoch:
+            self.had = 0
+        self.link, self.epoch, self.broken = link, epoch, False
+        self.asked = self.got = self._sent = self._floor = 0
+        self._stuck_at = -1
+        self._early.clear()
+
+    @property
+    def outstanding_demand(self) -> int:
+        return self.asked - self.got
+
+    def take(self, link: int, batch: int, sent: int, count: int) -> bool:
+        """Record a batch of `count` items. Return False if it must be ignored, for example as a
+        duplicate.
+        """
+        if link != self.link:
+            return False
+        self._sent = max(self._sent, sent)
+        if not batch or batch <= self._floor or batch in self._early:
+            return False
+        if len(self._early) >= self._config.batches_early_max:
+            self.broken = True
+            return False
+        self._early.add(batch)
+        while self._floor + 1 in self._early:
+            self._floor += 1
+            self._early.discard(self._floor)
+        self.got += count
+        self.had += count
+        return True
+
+    def stuck(self) -> bool:
+        """Return whether the link appears to be stuck. It is stuck if some sent items haven't
+        arrived, and no item has arrived since the previous call.
+        """
+        if self._sent <= self.got:
+            self._stuck_at = -1
+            return False
+        if self._stuck_at == self.got:
+            return True
+        self._stuck_at = self.got
+        return False
+
+
+class Outlet:
+    """The sending end of a link between two pipeline stages."""
+
+    def __init__(self) -> None:
+        self.pending: deque[FlowItem] = deque()
+        """Processed items that haven't been sent. A stage only processes requested items, so items
+        remain here only if their link ended during processing.
+        """
+        self.life = 0
+        """Boot epoch of the receiver, or 0 if it has never requested items."""
+        self.link = 0
+        self.asked = 0
+        self.sent = 0
+        """Number of items sent on the current link."""
+        self.batch = 0
+        self.open = False
+        """Whether the connection is believed to work. The receiver's next request reopens it."""
+        self.closed = False
+        """Whether the receiver was marked as dead. Only a new link clears this."""
+        self.marked_at = 0
+        self.total = 0
+        """Number of items sent since the receiver started."""
+        self._settled = 0
+        self._received = 0
+        self._lost_this_boot = 0
+        self._lost_earlier_boots = 0
+
+    @property
+    def lost(self) -> int:
+        """The number of sent items that are known to be lost."""
+        return self._lost_earlier_boots + self._lost_this_boot
+
+    @property
+    def room(self) -> int:
+        """The number of additional items that this stage may start processing. It is limited by how
+        many items the next stage has requested.
+        """
+        if not self.open or self.closed:
+            return 0
+        return max(0, self.asked - self.sent - len(self.pending))
+
+    @property
+    def unconfirmed(self) -> int:
+        """The number of sent items that are neither confirmed by the receiver nor counted as lost."""
+        return max(0, self.total - self._lost_this_boot - self._received)
+
+    def apply_demand(self, ask: FlowDemand, life: int) -> bool:
+        """Apply a demand message from the receiver. Return False if its link is outdated or closed."""
+        if (life, ask.link) < (self.life, self.link):
+            return False
+        if (life, ask.link) > (self.life, self.link):
+            if life > self.life:
+                self._lost_earlier_boots += self.total - self._settled
+                self.total = self._received = self._settled = self._lost_this_boot = 0
+            else:
+                self._lost_this_boot = self.total - min(ask.had, self.total)
+            self.life, self.link = life, ask.link
+            self.asked = self.sent = self.batch = 0
+            self.closed = False
+        if self.closed:
+            return False
+        self.open = True
+        self.asked = max(self.asked, ask.asked)
+        self._received = max(self._received, min(ask.had, self.total))
+        self._settled = max(self._settled, min(ask.settled, self.total))
+        return True
+
+    def cut(self) -> None:
+        """Stop sending after a broken connection, until the receiver requests items again."""
+        self.open = False
+
+    def close(self) -> None:
+        """Close the link because the receiving stage is dead. Its requests for items are discarded.
+        Items that it hadn't passed on count as lost.
+        """
+        self.closed = True
+        self._lost_this_boot = self.total - self._settled
+
+    def batches(self, items_max: int) -> Iterator[tuple[FlowItem, ...]]:
+        """Remove the items that may be sent now, and yield them in batches of up to `items_max`."""
+        while self.pending and self.open and not self.closed and self.sent < self.asked:
+            count = min(len(self.pending), self.asked - self.sent, items_max)
+            items = tuple(self.pending.popleft() for _ in range(count))
+            self.sent += count
+            self.total += count
+            self.batch += 1
+            yield items

@@ -1,0 +1,391 @@
+"""Execution of pipeline stages on one node."""
+
+from __future__ import annotations
+
+from collections import deque
+from random import Random
+
+from cluster.config import FlowConfig
+from cluster.effects import KnownFlows
+from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
+from cluster.inputs import FlowCommand, FlowQuery, FlowRequest, FlowStop
+from cluster.membership.members import Claim, MemberState, NodeId
+from cluster.membership.membership import Membership
+from cluster.messages import FlowAnnouncement, FlowDemand, FlowItem, FlowItems, Refusal
+from cluster.outbox import Outbox
+from cluster.streams.pipeline import (
+    FlowEntry,
+    FlowSpec,
+    PipelineRegistry,
+    StageRow,
+    invalid_reason,
+)
+from cluster.streams.stage import PipelineStage, StageWorker, WaitingItem
+
+RUN_TIMER = ("flow", "turn")
+CHECK_TIMER = ("flow", "look")
+
+
+class Pipelines:
+    """The pipelines that a node knows, and the stages that it runs."""
+
+    def __init__(self, out: Outbox, config: FlowConfig, members: Membership, rng: Random) -> None:
+        self._out = out
+        self._config = config
+        self._members = members
+        self._rng = rng
+        self.registry = PipelineRegistry(config)
+        self.stages: dict[tuple[str, int], PipelineStage] = {}
+        """The stages that run on this node, by pipeline name and stage index."""
+        self._workers: dict[str, StageWorker] = {}
+        self._local_messages: deque[FlowDemand | FlowItems] = deque()
+        """Pending messages between stages that both run on this node."""
+        self._links = 0
+        self._due: int | None = None
+        self._announced_at = 0
+        self._measured_at = 0
+        self._checks_started = False
+        self._reported_full: set[tuple[str, int]] = set()
+        self._reported_lost: dict[tuple[str, int], int] = {}
+
+    # --- client requests ----------------------------------------------------------------------
+
+    def request(self, request: FlowRequest) -> KnownFlows | Refusal | None:
+        """Handle a request to start, stop or list pipelines."""
+        match request:
+            case FlowQuery():
+                self._run_stages()
+                rows = tuple(
+                    (s.entry.spec.name, s.row(self._out.now)) for s in self._sorted_stages()
+                )
+                return KnownFlows(self.registry.all(), rows)
+            case FlowCommand(spec):
+                known = self.registry.get(spec.name)
+                refusal = self._validate(spec, known)
+                if refusal is None:
+                    self._declare(FlowEntry(spec, self._next_version(known), self._out.name))
+                return refusal
+            case FlowStop(name):
+                known = self.registry.get(name)
+                if known is None or known.stopped:
+                    return Refusal(
+                        404, "no such flow", f"no pipeline named {name[:32]!r} is running"
+                    )
+                version = self._next_version(known)
+                self._declare(FlowEntry(known.spec, version, self._out.name, stopped=True))
+                return None
+
+    def _next_version(self, known: FlowEntry | None) -> int:
+        return max(self._out.now, known.version + 1 if known is not None else 1)
+
+    def _validate(self, spec: FlowSpec, known: FlowEntry | None) -> Refusal | None:
+        reason = invalid_reason(spec, self._config)
+        if reason:
+            return Refusal(400, "bad flow", reason)
+        for stage in spec.stages:
+            state = self._members.state(stage.node)
+            if state is None or state >= MemberState.REMOVED:
+                return Refusal(
+                    404, "no such member", f"{stage.node} is not a member of this cluster"
+                )
+        if known is not None and not known.stopped:
+            return Refusal(
+                409,
+                "flow runs",
+                f"pipeline {spec.name} is already running; stop it before you declare it again",
+            )
+        if not self.registry.has_room(spec.name):
+            limit = (
+                f"not declared: at most {self._config.flows_max} pipelines can run at the same time"
+            )
+            return Refusal(503, "too many flows", limit)
+        return None
+
+    def _declare(self, entry: FlowEntry) -> None:
+        for name in self._members.others(MemberState.SUSPECT):
+            self._send(name, FlowAnnouncement((entry,)))
+        self._learn(entry)
+
+    # --- starting and stopping stages ---------------------------------------------------------
+
+    def on_announcement(self, body: FlowAnnouncement) -> None:
+        for entry in body.entries:
+            if not invalid_reason(entry.spec, self._config):
+                self._learn(entry)
+
+    def on_member_alive(self, name: NodeId) -> None:
+        """Send all pipeline definitions to a member that has joined or recovered."""
+        entries = self.registry.all()
+        if entries:
+            self._send(name, FlowAnnouncement(entries))
+
+    def _learn(self, entry: FlowEntry) -> None:
+        if not self.registry.learn(entry):
+            return
+        self._stop(entry)
+        if not entry.stopped:
+            self._start(entry)
+        if not self._checks_started:
+            self._checks_started = True
+            self._out.set_timer(CHECK_TIMER, self._out.now + self._config.look_period_us)
+        self._run_stages()
+
+    def _start(self, entry: FlowEntry) -> None:
+        out, spec, now = self._out, entry.spec, self._out.now
+        self._measured_at = self._measured_at if self.stages else now
+        names: list[str] = []
+        for index, stage_spec in enumerate(spec.stages):
+            if stage_spec.node == out.name:
+                stage = self.stages[spec.name, index] = PipelineStage(
+                    self._config, entry, index, now
+                )
+                worker = self._workers.get(stage.worker)
+                if worker is None:
+                    worker = self._workers[stage.worker] = StageWorker(self._config, now)
+                worker.stages.append(stage)
+                names.append(stage_spec.name)
+        if names:
+            out.emit(FlowStarted(spec.name, spec.way, tuple(names), entry.by))
+
+    def _stop(self, entry: FlowEntry) -> None:
+        """Stop the local stages of a pipeline and discard their items."""
+        rows: list[StageRow] = []
+        for key in [k for k in self.stages if k[0] == entry.spec.name]:
+            stage = self.stages.pop(key)
+            rows.append(stage.row(self._out.now))
+            worker = self._workers[stage.worker]
+            worker.drop(stage)
+            if not worker.stages:
+                del self._workers[stage.worker]
+            self._reported_full.discard(key)
+            self._reported_lost.pop(key, None)
+        if rows:
+            self._out.emit(FlowStopped(entry.spec.name, tuple(rows), entry.by))
+
+    # --- messages between stages --------------------------------------------------------------
+
+    def on_demand(self, ask: FlowDemand, sender: NodeId, life: int) -> None:
+        """Handle a request for items from a downstream stage."""
+        self._apply_demand(ask, sender, life)
+        self._run_stages()
+
+    def on_items(self, body: FlowItems, sender: NodeId) -> None:
+        """Handle a batch of items from an upstream stage."""
+        self._apply_items(body, sender)
+        self._run_stages()
+
+    def _find_stage(self, flow: str, index: int, version: int) -> PipelineStage | None:
+        stage = self.stages.get((flow, index))
+        return stage if stage is not None and stage.entry.version == version else None
+
+    def _apply_demand(self, demand: FlowDemand, sender: NodeId, epoch: int) -> None:
+        stage = self._find_stage(demand.flow, demand.stage, demand.version)
+        outlet = stage.outlet if stage is not None else None
+        if stage is None or outlet is None or stage.node(+1) != sender:
+            return
+        if demand.epoch != self._out.epoch:
+            return  # The request is for an earlier boot of this node.
+        accepted = outlet.apply_demand(demand, epoch)
+        due = self._out.now - outlet.marked_at >= self._config.look_period_us
+        if outlet.closed:
+            self._send_items(stage, (), closed=True)
+        elif accepted and outlet.unconfirmed and due:
+            outlet.marked_at = self._out.now
+            self._send_items(stage, ())
+
+    def _apply_items(self, body: FlowItems, sender: NodeId) -> None:
+        stage = self._find_stage(body.flow, body.stage, body.version)
+        inlet = stage.inlet if stage is not None else None
+        if stage is None or inlet is None or stage.node(-1) != sender:
+            return
+        if body.closed:
+            if body.link == inlet.link:
+                self._open_link(stage)
+        elif inlet.take(body.link, body.batch, body.sent, len(body.items)):
+            for item in body.items:
+                stage.admit(WaitingItem(item.number, item.age_us, self._out.now))
+
+    def link_closed(self, name: NodeId) -> None:
+        """Mark the links to a node as broken after its connection closed. Items in flight are lost."""
+        for stage in self.stages.values():
+            if stage.inlet is not None and stage.node(-1) == name:
+                stage.inlet.broken = True
+            if stage.outlet is not None and stage.node(+1) == name:
+                stage.outlet.cut()
+
+    # --- scheduling ---------------------------------------------------------------------------
+
+    def wake(self, what: str) -> None:
+        if what == RUN_TIMER[1]:
+            self._due = None
+            self._run_stages()
+        else:
+            self._check_links()
+
+    def _run_stages(self) -> None:
+        """Run all stages until none can make progress, and set a timer for the next pending work."""
+        now = self._out.now
+        for stage in self.stages.values():
+            stage.take_from_source(now)
+        while True:
+            next_at = [at for w in self._workers.values() if (at := w.run(now)) is not None]
+            for stage in self.stages.values():
+                self._flush_outlet(stage)
+                self._request_items(stage)
+            if not self._local_messages:
+                break
+            while self._local_messages:
+                body = self._local_messages.popleft()
+                if isinstance(body, FlowDemand):
+                    self._apply_demand(body, self._out.name, self._out.epoch)
+                else:
+                    self._apply_items(body, self._out.name)
+        for key, stage in self.stages.items():
+            self._report_losses(key, stage)
+            at = stage.next_arrival()
+            if at is not None:
+                next_at.append(at)
+        if next_at:
+            due = max(min(next_at), now + self._config.slice_us)
+            if self._due is None or due < self._due:
+                self._due = due
+                self._out.set_timer(RUN_TIMER, due)
+
+    def _flush_outlet(self, stage: PipelineStage) -> None:
+        outlet = stage.outlet
+        if outlet is None:
+            return
+        for items in outlet.batches(self._config.batch_max):
+            stage.leave(tuple(item.age_us for item in items))
+            self._send_items(stage, items)
+
+    def _request_items(self, stage: PipelineStage) -> None:
+        inlet = stage.inlet
+        if inlet is None:
+            return
+        if not inlet.link:
+            self._open_link(stage)
+        elif not inlet.broken:
+            additional = stage.demand_to_send()
+            if additional > 0:
+                inlet.asked += additional
+                self._send_demand(stage)
+
+    def _open_link(self, stage: PipelineStage) -> None:
+        """Open a new link to the upstream stage and request items, if that stage's node is alive."""
+        claim, inlet = self._live_claim(stage.node(-1)), stage.inlet
+        if claim is None or inlet is None:
+            return
+        self._links += 1
+        inlet.renew(self._out.numbers + self._links, claim.epoch)
+        inlet.asked = stage.demand_to_send()
+        self._send_demand(stage)
+
+    def _live_claim(self, name: NodeId) -> Claim | None:
+        """Return the membership record of a member that is alive or suspect, and None for any other
+        member.
+        """
+        claim = self._members.claims.get(name)
+        return claim if claim is not None and claim.state <= MemberState.SUSPECT else None
+
+    def _send_demand(self, stage: PipelineStage) -> None:
+        inlet = stage.inlet
+        assert inlet is not None
+        demand = FlowDemand(
+            stage.entry.spec.name,
+            stage.entry.version,
+            stage.index - 1,
+            inlet.epoch,
+            inlet.link,
+            inlet.asked,
+            inlet.had,
+            stage.settled,
+        )
+        self._deliver(stage.node(-1), demand)
+
+    def _send_items(
+        self, stage: PipelineStage, items: tuple[FlowItem, ...], *, closed: bool = False
+    ) -> None:
+        """Send items to the downstream stage. An empty batch only reports the number of items sent."""
+        outlet = stage.outlet
+        assert outlet is not None
+        batch = outlet.batch if items else 0
+        name, version = stage.entry.spec.name, stage.entry.version
+        to = stage.node(+1)
+        body = FlowItems(
+            name, version, stage.index + 1, outlet.link, batch, outlet.sent, items, closed
+        )
+        self._deliver(to, body)
+
+    def _deliver(self, to: NodeId, body: FlowDemand | FlowItems) -> None:
+        if to == self._out.name:
+            self._local_messages.append(body)
+        else:
+            self._send(to, body)
+
+    def _send(self, to: NodeId, body: FlowAnnouncement | FlowDemand | FlowItems) -> None:
+        if self._members.state(to) is not None:
+            self._out.send(to, self._members.address(to), "stream", body)
+
+    # --- periodic checks -----------------------------------------------------------------------
+
+    def _check_links(self) -> None:
+        """Run the periodic check of the links between stages. Each stage repeats its request for
+        items. The check also detects failed or restarted neighbours and missing items.
+        """
+        now = self._out.now
+        self._out.set_timer(CHECK_TIMER, now + self._config.look_period_us)
+        for stage in self.stages.values():
+            inlet, outlet = stage.inlet, stage.outlet
+            claim = self._live_claim(stage.node(-1)) if inlet is not None else None
+            if inlet is not None and claim is not None:
+                if inlet.broken or inlet.epoch != claim.epoch or inlet.stuck():
+                    self._open_link(stage)
+                else:
+                    self._send_demand(stage)
+            if (
+                outlet is not None
+                and not outlet.closed
+                and self._live_claim(stage.node(+1)) is None
+            ):
+                outlet.close()
+        if now - self._announced_at >= self._config.tell_period_us and not self._members.leaving:
+            self._announced_at = now
+            others = self._members.others(MemberState.SUSPECT)
+            if others:
+                self._send(self._rng.choice(others), FlowAnnouncement(self.registry.all()))
+        self._run_stages()
+
+    # --- reporting ----------------------------------------------------------------------------
+
+    def _report_losses(self, key: tuple[str, int], stage: PipelineStage) -> None:
+        """Report a stage's losses as events. One event is emitted when its queue first overflows,
+        and another whenever its count of lost items changes.
+        """
+        flow, name = key[0], stage.spec.name
+        if stage.refused and key not in self._reported_full:
+            self._reported_full.add(key)
+            self._out.emit(FlowOverflowed(flow, name, stage.limit))
+        lost = stage.outlet.lost if stage.outlet is not None else 0
+        additional = lost - self._reported_lost.get(key, 0)
+        if additional:
+            self._reported_lost[key] = lost
+            self._out.emit(FlowLost(flow, name, stage.node(+1), additional))
+
+    def pulse(self) -> None:
+        """Report the metrics of all stages on this node, as one event per pipeline."""
+        if not self.stages:
+            return
+        self._run_stages()
+        now = self._out.now
+        flows: dict[str, list[PipelineStage]] = {}
+        for stage in self._sorted_stages():
+            flows.setdefault(stage.entry.spec.name, []).append(stage)
+        for name, stages in flows.items():
+            rows = tuple(stage.measure(now) for stage in stages)
+            way = stages[0].entry.spec.way
+            self._out.emit(FlowMeasured(name, way, now - self._measured_at, rows))
+        self._measured_at = now
+
+    def _sorted_stages(self) -> list[PipelineStage]:
+        return [self.stages[key] for key in sorted(self.stages)]
