@@ -124,6 +124,10 @@ def hint_dropped_on_restart() -> Generator[None]:
 @contextmanager
 def write_identifiers_ignored() -> Generator[None]:
     """Treat each attempt that a client sends as a new write."""
+
+    def ignore(*_request: object) -> None:
+        return None
+
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(routes_kv, "parse_write_id", lambda *_request: None)
+        patch.setattr(routes_kv, "parse_write_id", ignore)
         yield

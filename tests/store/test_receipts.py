@@ -58,7 +58,7 @@ def numbered(count: int, *, repeated: bool = False) -> Receipts:
 @pytest.mark.parametrize("seed", range(60))
 def test_merges_in_any_order_keep_exactly_the_writes_that_no_change_has_seen(seed: int) -> None:
     rng = Random(seed)
-    replicas = dict.fromkeys("abc", EMPTY)
+    replicas: dict[str, Versions] = dict.fromkeys("abc", EMPTY)
     contexts: dict[bytes, Context] = {}
     seen: set[bytes | None] = set()
     for number in range(RECEIPTS_MAX):
