@@ -84,7 +84,9 @@ class Observation(NamedTuple):
         return " ".join([lines[1], *(line[left:].strip("│ ") for line in rows)])
 
     def expect(self, diagnosis: str, nodes: str, *data: str, must_start: str = "") -> None:
-        """Assert the first finding's diagnosis and nodes, and the data in its message."""
+        """Assert the first finding's diagnosis and nodes, and that its message contains some
+        values.
+        """
         actual = self.diagnoses[0], " ".join(self.finding.nodes), " ".join(self.finding.must_start)
         assert actual == (diagnosis, nodes, must_start), actual
         assert self.codes[:1] == ([self.finding.code] if self.finding.alarm else []), self.codes

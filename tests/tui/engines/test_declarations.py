@@ -1,4 +1,4 @@
-"""Every adapter's declarations are valid, and shared code follows them instead of the data."""
+"""Tests that every adapter's declared traits are valid, and that shared code follows them."""
 
 from __future__ import annotations
 

@@ -25,7 +25,8 @@ async def serving(**options: object) -> AsyncGenerator[tuple[HttpClient, Address
 
     async def respond(request: web.Request) -> web.Response:
         paths.append(request.raw_path)
-        if request.headers.get("Authorization", "Basic dTpwdw==") != "Basic dTpwdw==":  # u:pw
+        # "dTpwdw==" is "u:pw" in Base64.
+        if request.headers.get("Authorization", "Basic dTpwdw==") != "Basic dTpwdw==":
             return web.Response(status=401)
         status = int(request.query.get("status", 200))
         body = b"x" * 2_000 if request.path == "/large" else b"[1]"

@@ -140,7 +140,7 @@ class Drill:
             )
             await self.write("killed")
             await self.record("killed")
-            # A new connection has missed the events.
+            # A new connection hasn't received the STATUS_CHANGE events about node 4.
             once = await read_cluster(self.address)
             assert [f.nodes for f in once.view.troubles if f.alarm] == [(host(4),)]
             servers.processes[3].send_signal(signal.SIGSTOP)
@@ -190,7 +190,7 @@ class Drill:
             await self.verify(watcher)
 
     async def replace(self) -> None:
-        """Lose a node for good, while another node stores no hints."""
+        """Lose a node permanently, while another node has hinted handoff disabled."""
         servers = self.servers
         async with watching(self.address) as watcher:
             await self.verify(watcher)
@@ -202,7 +202,8 @@ class Drill:
                 "down", lambda: watcher.agreed(host(4)) is MemberState.DEAD, WITHIN_S
             )
             await self.write("lost")
-            delay = "-Dcassandra.ring_delay_ms=12000"  # It must see all heartbeats in this time.
+            # The new node must receive a heartbeat of every live node within this delay.
+            delay = "-Dcassandra.ring_delay_ms=12000"
             servers.add(5, "r2", "dc1", option, delay, auto_bootstrap=True, initial_token=None)
             await watcher.until(
                 "a warning about the new node",

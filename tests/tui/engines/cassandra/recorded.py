@@ -85,7 +85,7 @@ class Recorded:
         patch.setattr(clock, "now", lambda: self.at)
         patch.setattr(CassandraAdapter, "wait", lambda _: self._pass_second())
         patch.setenv("CASSANDRA_PASSWORD", PASSWORD)
-        # The long patience makes the results independent of the machine's load.
+        # A long wait for slow nodes makes the results independent of the machine's load.
         reschedule(patch, CassandraAdapter, retry_s=0, patience_s=10, overdue_s=10, timeout_s=10)
 
     async def _pass_second(self) -> None:

@@ -242,7 +242,7 @@ async def minimal_permissions(session: Session) -> None:
     wrong_password=("login", 0x0100, "Provided username monitor and/or password are incorrect"),
 )
 async def rejected(session: Session, table: str, code: int, message: str) -> None:
-    """A request fails for a while."""
+    """A query of one table, or the login, fails temporarily with the given error."""
     cluster = start(session, "healthy")
     cluster.errors[table] = code, message
     await cluster.look(2)

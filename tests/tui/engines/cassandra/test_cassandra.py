@@ -139,7 +139,8 @@ async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
     for seen in (split, *worse, await scenarios.recent_split.last()):
         assert seen.diagnoses[0] == "queries-refused/no-quorum"
         assert "links-missing/up-down-differ" in seen.diagnoses
-        assert N1 not in seen.finding.nodes  # The worst effect is on the clients of node 1.
+        # The most severe finding is about the clients of node 1.
+        assert N1 not in seen.finding.nodes
 
 
 async def test_slow_gossip_between_survivors_is_not_a_split() -> None:

@@ -47,7 +47,7 @@ class FakeNode:
     documents: dict[str, int | None] = field(default_factory=dict[str, int | None])
     """The document count of the ranges that don't have 7 documents. None is a missing file."""
     checkpoint: int = 7
-    """The sequence up to which this node's copies have received the changes of the others."""
+    """The update sequence up to which this node's replicas have received their peers' changes."""
     page_size_max: int = 1_000
     """The largest page of shard maps that the node sends in time."""
     requests: list[str] = field(default_factory=list[str])

@@ -30,7 +30,7 @@ end,
 io:format("=> up~n"),
 Serve(Serve).
 """
-"""Evaluates its input line by line, and exits at the end of the input."""
+"""A script that evaluates its input line by line, and exits at the end of the input."""
 
 
 GUARD: Final = 'read _; kill -9 "$@" 2>/dev/null'
@@ -38,7 +38,7 @@ GUARD: Final = 'read _; kill -9 "$@" 2>/dev/null'
 
 
 class Beam:
-    """One node."""
+    """A running Erlang node that evaluates the expressions that a test sends."""
 
     def __init__(self, name: str, process: Process) -> None:
         self.name = name
@@ -152,7 +152,7 @@ class Beams:
 
 @asynccontextmanager
 async def beams(home: Path) -> AsyncGenerator[Beams]:
-    """A port mapper, and the nodes started in it."""
+    """Start a port mapper, and stop it and all its nodes at the end of the context."""
     some = Beams(home)
     try:
         await some.start_epmd()

@@ -73,7 +73,7 @@ class Fake:
         self.epmd = 0
         self.calls: list[Call] = []
         self.others: list[bytes] = []
-        """Frames that are no call to `rex` and no tick."""
+        """The received frames that are neither a call to `rex` nor a tick."""
         self.ticks = 0
         self.cookie_attempts = 0
         self.name_collisions = 0

@@ -21,7 +21,7 @@ MYSELF = Pid(Atom("me@here"), 1, 0, 4)
 
 @asynccontextmanager
 async def watched(fake: Fake, *names: str, cookie: str = COOKIE) -> AsyncGenerator[ErlangAdapter]:
-    """The adapter on a fake node, or on several by name."""
+    """Yield an adapter for the fake node, or for the nodes in `names` if there are any."""
     adapter = ErlangAdapter(
         [NodeId(n) for n in names or (fake.name,)], fake.epmd, cookie, Random(1)
     )

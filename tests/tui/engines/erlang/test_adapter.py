@@ -170,7 +170,7 @@ FAILURES = {
     "not registered": ("unreachable", "n9@127.0.0.1"),
     "no epmd": ("refused", "127.0.0.1:"),
 }
-"""The kind of each failure, and a datum that its message must contain."""
+"""The kind of each failure, and a substring that its message must contain."""
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -287,7 +287,8 @@ async def test_arbitrary_responses_do_not_break_the_adapter() -> None:
     junk: list[Term] = [*ZOO, REFUSED, pairs]
 
     def anything(call: Call) -> Term:
-        if call[1] == "nodes" and chance.random() < 0.9:  # else it is silent for a second
+        # An invalid node list would make the adapter wait a second before it retries.
+        if call[1] == "nodes" and chance.random() < 0.9:
             return [Atom(OTHER), Atom(""), Atom("no host"), 7]
         return chance.choice(junk) if chance.random() < 0.8 else plain(NAME)(call)
 

@@ -126,7 +126,8 @@ async def test_unresponsive_wide_supervisor_has_no_child_count() -> None:
 async def test_large_tree_is_truncated_to_its_upper_levels() -> None:
     node = Node()
     node.heaps = {}
-    for number in range(100, 100 + CHILDREN_MAX):  # each supervises as many as it is asked for
+    # Make each child a supervisor with 99 children of its own.
+    for number in range(100, 100 + CHILDREN_MAX):
         node.begun[number] = call("supervisor", "Elixir.Quiz.Group", 1)
         node.links[number] = [pid(WIDE), *map(pid, range(number * 1_000, number * 1_000 + 99))]
     quiz, _ = await node.reader().read(VERSIONS, CHILDREN)

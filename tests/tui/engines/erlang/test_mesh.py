@@ -19,7 +19,7 @@ def listing(
 def states(
     mesh: ErlangMesh, at: float, **said: ConnectedNodes
 ) -> dict[str, dict[str, MemberState]]:
-    """Each row at one moment, without the node itself, by the first letter."""
+    """Return each node's view of its peers at time `at`. Nodes are keyed by their first letter."""
     rows = mesh.opinions({NodeId(f"{name}@h"): each for name, each in said.items()}, at)
     for name, row in rows.items():
         assert row[name].state is ALIVE

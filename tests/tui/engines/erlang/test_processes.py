@@ -37,7 +37,7 @@ def process(number: int) -> Pid:
 
 
 def calls(form: object) -> Iterator[tuple[str, str, int]]:
-    """All functions that a program names."""
+    """Yield the module, name and arity of every function that a program refers to."""
     match form:
         case (
             "call",

@@ -113,7 +113,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
         nodes = await three(some)
         await linked(nodes)
         assert await nodes[2].does("global:register_name(room, self())") == "yes"
-        watch = Watch(some.address(N1))  # the others are found through it
+        watch = Watch(some.address(N1))  # The adapter discovers n2 and n3 through n1.
         watch.source.start()
         try:
             await watch.until("three that agree", lambda: watch.agree(3))
@@ -124,7 +124,8 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
                 lambda: watch.held(N1, N3) is DEAD and watch.held(N2, N3) is DEAD,
             )
             assert "not-connected" not in watch.codes
-            view, at, _ = await poll_once(some.address(N1))  # it never saw what n3 ran
+            # A new adapter doesn't know that n3 ran a workload.
+            view, at, _ = await poll_once(some.address(N1))
             assert status(view, at).reasons == []
             assert diagnoses(view) == [("former-peer", ())]
             assert N3 in verdict(view, at).whole
@@ -158,7 +159,7 @@ async def test_down_node_is_distinguished_from_restarted_isolated_node(
         assert (reason.word, reason.nodes) == ("member-away", [N2])
         assert diagnoses(view) == [("node-down", (N2,))]
         two = await some.node(N2)
-        for _ in range(2):  # never met, then met and started again
+        for _ in range(2):  # First n2 has never been connected, and then it has restarted.
             view, at, _ = await poll_once(some.address(N1, N2, N3))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("links-missing", [N2])
@@ -198,7 +199,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
         watch.source.start()
         try:
             await watch.until("three that agree", lambda: watch.agree(3))
-            for other in (N1, N2):  # n3 is cut off, and lives
+            for other in (N1, N2):  # Partition n3, which keeps running.
                 await nodes[2].does(f"erlang:disconnect_node('{other}')")
             sides = {
                 (N1, N3): DEAD,
@@ -222,7 +223,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             await late.close()
             assert {n: b.state for n, b in view.nodes[N3].beliefs.items()} in (
                 {N1: DEAD, N2: DEAD},
-                {},  # the names it knew have been collected: nothing is invented
+                {},  # n3 has already forgotten its former peers, so it reports no states.
             )
             assert view.nodes[N1].beliefs[N2].state is ALIVE
             await nodes[2].does(f"net_kernel:connect_node('{N1}')")
@@ -361,7 +362,8 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
         await one.until("length(pg:get_members(chat))", "2")
         sizes = await one.does("{ets:info(pg, size), ets:info(global_names, size)}")
         assert sizes == "{1,1}", "as many as there are: by these very many are not asked for"
-        stored = await one.does("mnesia:start()") == "ok"  # erlang-mnesia, where it is installed
+        # Mnesia starts only if the package erlang-mnesia is installed.
+        stored = await one.does("mnesia:start()") == "ok"
         child = "#{id => N, start => {gen_event, start_link, []}}"
         await one.does(
             f"[supervisor:start_child(kernel_safe_sup, {child}) || N <- lists:seq(1, 99)]"
@@ -369,7 +371,7 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
         children = await one.does("length(supervisor:which_children(kernel_safe_sup))")
         source = ForeignSource(some.address(N1))
         view = await seen(source, N1, N2)
-        while not view.nodes[N1].applications:  # it looks inside while other things are asked
+        while not view.nodes[N1].applications:  # The supervision trees are read in the background.
             view = fold(view, await source.look())
         first, second = (dict(view.nodes[name].extras) for name in (N1, N2))
         on_first = ErlangAnswers(
@@ -435,7 +437,7 @@ code:load_binary(quiz, "quiz.erl", Code),
 application:load({application, quiz, [{vsn, "1"}, {mod, {quiz, []}}, {applications, [kernel, stdlib]}]}),
 application:start(quiz)
 """
-"""An application of one process."""
+"""Erlang code that starts an application with a single process."""
 
 
 @pytest.mark.slow
@@ -456,7 +458,7 @@ async def test_stopped_application_on_a_running_node_is_reported(tmp_path: Path)
         assert "`quiz`" in verdict(view, at).text
         await two.does("application:start(quiz)")
         if await one.does("mnesia:create_schema([node()])") != "ok":
-            return  # erlang-mnesia is not installed
+            return  # The package erlang-mnesia is not installed.
         await one.does("mnesia:start()")
         await one.does("mnesia:stop()")
         view, at, _ = await poll_once(some.address(N1))
@@ -493,4 +495,4 @@ async def test_stuck_mailbox_is_reported(tmp_path: Path) -> None:
         await node.does(f"sys:install(busy_events, {{{loops}, nothing}})")
         await node.does("length([busy_events ! N || N <- lists:seq(0, 200)])")
         view, at, _ = await poll_once(some.address(N1))
-        assert_mailbox_stuck(view, at, "busy_events", 200)  # It is busy in an endless loop.
+        assert_mailbox_stuck(view, at, "busy_events", 200)  # The node is busy in an endless loop.

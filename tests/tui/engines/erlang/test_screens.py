@@ -92,7 +92,7 @@ def row(name: NodeId, *, lost: bool) -> PolledNode:
 
 
 def scene() -> Scene:
-    """Six seconds, the last node killed in the third."""
+    """Return the scene after six seconds of polls. The last node is killed in the third second."""
     teller, view = PollDiffer(START // 1_000), ClusterView()
     for tick in range(24):
         lost = tick >= 12

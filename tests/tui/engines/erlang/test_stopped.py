@@ -76,9 +76,8 @@ async def test_started_application_that_is_not_running_has_given_up() -> None:
     assert (await became(node)).gave_up == frozenset()
     del node.running["quiz"]
     assert (await became(node)).gave_up == QUIZ
-    node.started["quiz"] = (
-        "transient"  # it has done what it was started for, else its node had ended
-    )
+    # This application exited normally. An abnormal exit would have stopped the node.
+    node.started["quiz"] = "transient"
     assert (await became(node)).gave_up == frozenset()
 
 

@@ -80,7 +80,7 @@ def deeper(inner: st.SearchStrategy[Term]) -> st.SearchStrategy[Term]:
 
 
 def recorded(module: Atom, name: Atom, fields: list[tuple[Atom, Term]], flags: int) -> ErlangRecord:
-    """A native record of these fields."""
+    """Return a native Erlang record with the given fields."""
     keys, values = (tuple(field for field, _ in fields), tuple(value for _, value in fields))
     return ErlangRecord(module, name, keys, values, flags)
 
@@ -170,7 +170,7 @@ def test_oversized_term_is_not_encoded() -> None:
 
 
 def fuzz(seed: int, count: int) -> tuple[int, int]:
-    """Real terms with bytes changed, cut off and put in, and plain noise: (terms, errors)."""
+    """Decode randomly mutated terms and random bytes. Return the numbers of terms and errors."""
     chance = Random(seed)
     seeds = [encode_term(term) for term in ZOO] + [encode_term(ZOO), encode_term(tuple(ZOO))]
     tags = bytes((67, *range(70, 122)))

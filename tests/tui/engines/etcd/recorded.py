@@ -1,10 +1,8 @@
-"""Recorded answers of real clusters' members, and small servers that give them again.
+"""Recorded responses of real etcd members, and small servers that replay them.
 
-A file has for each port what was answered there, by path. Of a running cluster
+A recording contains the response to each path, by port. To record a running cluster, run:
 
     python -m tests.tui.engines.etcd.recorded 2379 2381 2383 > cases/NAME.json
-
-writes one.
 """
 
 from __future__ import annotations
@@ -32,7 +30,7 @@ from tui.view.model import ClusterView
 CASES = Path(__file__).with_name("cases")
 START = 1_800_000_000_000_000
 Answers = dict[str, dict[str, str]]
-"""By port and path."""
+"""The recorded response bodies, by port and then by request path."""
 
 
 def read_case(name: str) -> Answers:
@@ -49,7 +47,7 @@ class Recorded:
         self.token = ""
         """The token that requests must carry, or empty if none is required."""
         self.slow: dict[str, float] = {}
-        """How many seconds an answer takes, by its path."""
+        """The delay of each response in seconds, by request path."""
         self.paused: set[str] = set()
         """Recorded ports that accept connections but never respond."""
         self.leaderless: set[str] = set()
@@ -63,11 +61,12 @@ class Recorded:
         self._sites: dict[str, web.AppRunner] = {}
         self._differ = PollDiffer(1)
         self.named = [next(iter(self.answers))]
-        """Recorded ports that the address names."""
+        """The recorded ports that are listed in the adapter's address."""
         self.adapter: etcd.EtcdAdapter | None = None
         patch.setattr(etcd.clock, "now", lambda: self.at)
-        patch.setattr(etcd_member, "METRICS_INTERVAL_S", 0)  # the loop's clock is the machine's
-        # The long patience makes the results independent of the machine's load.
+        # Fetch the metrics in every poll, because this interval runs on the real clock.
+        patch.setattr(etcd_member, "METRICS_INTERVAL_S", 0)
+        # A long wait for slow members makes the results independent of the machine's load.
         reschedule(patch, etcd.EtcdAdapter, retry_s=0, patience_s=5)
 
     def port(self, recorded: str) -> int:
@@ -148,7 +147,7 @@ class Recorded:
 
 
 def record(ports: list[str]) -> Answers:
-    """The answers of running members on this machine."""
+    """Record the responses of the etcd members that listen on these local ports."""
     found: Answers = {}
     for port in ports:
         for path in (etcd_member.METRICS, etcd_member.MEMBERS, etcd_member.STATUS):
@@ -159,7 +158,8 @@ def record(ports: list[str]) -> Answers:
                     Request(f"http://127.0.0.1:{port}{path}", data=body), timeout=9
                 ) as reply:
                     said = reply.read().decode()
-            except OSError:  # a member that waits for the others takes connections
+            # A member that waits for a quorum accepts connections, but doesn't respond.
+            except OSError:
                 continue
             kept = [line for line in said.splitlines() if is_read(line)]
             found[port][path] = "\n".join(kept) if body is None else said

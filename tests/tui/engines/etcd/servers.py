@@ -16,12 +16,12 @@ MISSING: Final = "Debian's etcd-server is not installed"
 
 
 class Members:
-    """A cluster of n1, n2 ... in one directory."""
+    """A cluster of etcd members named n1, n2 and so on, with their data in one directory."""
 
     def __init__(self, folder: Path, count: int, *options: str) -> None:
         self.folder = folder
         self.clients = [free_port() for _ in range(count)]
-        """Ports; that of its peers is 10,000 above."""
+        """The client port of each member. A member's peer port is 10,000 higher."""
         self._options = options
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         for place in range(count):

@@ -1,11 +1,11 @@
-"""Recorded answers of real clusters' nodes, and a reader that is told them instead of asking.
+"""Recorded replies of real Redis nodes, and a mock connection that replays them.
 
-A file has a section for each node that answers: `[PORT]`, or `[HOST/PORT]`, then its `CLUSTER NODES`, then lines
-`info FIELD:VALUE`, `client` and its line of `CLIENT LIST`, and `state fail`. `NOW` and `NOW-8000` are moments in milliseconds. Of a running cluster
+A recording has one section for each responding node, which starts with `[PORT]` or `[HOST/PORT]`. A
+section contains the node's `CLUSTER NODES` output, followed by optional lines: `info FIELD:VALUE`,
+`client` with a line of `CLIENT LIST`, and `state fail`. `NOW` and `NOW-8000` stand for timestamps
+in milliseconds. To record a running cluster, run:
 
     python -m tests.tui.engines.redis.recorded 7801 7802 7803 > cases/NAME.txt
-
-writes one.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ KEPT = re.compile(
     r"|rdb_last_load_keys_expired|rdb_\w+_bgsave_time_sec|slave\d+|sync_full"
     r"|role|run_id|second_repl_offset|total_net_input_bytes|total_net_repl_\w+|uptime_in_seconds|used_memory):"
 )
-"""Fields of `INFO` that are read."""
+"""Matches the `INFO` fields that a recording keeps."""
 
 
 class Answers(Struct):
@@ -53,7 +53,7 @@ class Answers(Struct):
 
 
 def read_case(name: str) -> dict[str, Answers]:
-    """By HOST:PORT, of a file's name or of its text."""
+    """Parse a recording, given its name or its text, and return the replies by HOST:PORT."""
     text = name if "\n" in name else (CASES / f"{name}.txt").read_text("utf-8")
     found: dict[str, Answers] = {}
     here = Answers()
@@ -91,7 +91,7 @@ class Recorded:
         self._stuck: dict[int, int] = {}
 
         self.wanted = "1"
-        """Replicas that must answer before a master takes writes."""
+        """The value of the setting `min-replicas-to-write` on every node."""
 
         self.shards: list[object] = []
         """The reply of every node to `CLUSTER SHARDS`."""
@@ -125,7 +125,8 @@ class Recorded:
         patch.setattr(redis_node.RedisServer, "_execute_separately", probe)
         patch.setattr(reachability, "_refuses", refuses)
         patch.setattr(clock, "now", lambda: self.at)
-        patch.setattr(redis_node, "INFO_INTERVAL_S", 0)  # the loop's clock is the machine's
+        # Request `INFO` in every poll, because this interval runs on the real clock.
+        patch.setattr(redis_node, "INFO_INTERVAL_S", 0)
         ports = seeds or tuple(int(place.rpartition(":")[2]) for place in self.answers)[:1]
         self.adapter = redis.open_engine("redis", ",".join(f"127.0.0.1:{p}" for p in ports), None)
 
@@ -185,7 +186,7 @@ def play(session: Session, case: str, *seeds: int) -> Recorded:
 
 
 def record(ports: Sequence[str]) -> str:
-    """The answers of running nodes on this machine."""
+    """Record the replies of the Redis nodes that listen on these local ports."""
     lines: list[str] = []
 
     def say(port: str, *words: str) -> list[str]:

@@ -23,7 +23,7 @@ PATIENCE_S: Final = 60.0
 
 
 def free_port() -> int:
-    """A port that was free a moment ago, and the one above it that a cluster's bus takes."""
+    """Return a free port whose cluster bus port is also free."""
     while True:
         with socket.socket() as first, socket.socket() as second:
             first.bind(("127.0.0.1", 0))
@@ -106,7 +106,7 @@ class Servers:
             sleep(0.05)
 
     def found(self) -> None:
-        """Make a cluster of the first six: three masters, each with a replica."""
+        """Create a cluster from the first six servers, with three masters and one replica each."""
         assert CLI is not None
         hosts = [f"127.0.0.1:{port}" for port in self.ports[:6]]
         made = subprocess.run(

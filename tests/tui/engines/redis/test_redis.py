@@ -71,7 +71,7 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         six.kill(dead)
         name = f"r{dead}"
         await watcher.until("it dead for all", lambda: watcher.agreed(name) is MemberState.DEAD)
-        # Redis has said so itself by now: nothing is told that it does not hold.
+        # The adapter must not report the node as dead before Redis has flagged it as `fail`.
         assert "fail" in next(
             line for line in six.say(seed, "CLUSTER", "NODES").splitlines() if f":{dead}@" in line
         )
@@ -155,7 +155,8 @@ async def test_read_only_user_has_all_required_permissions(
         _, *figures = watcher.view.nodes[NodeId(f"r{seed}")].extras
         sizes = [value for _, value in figures if value.endswith("B")]
         assert len(sizes) >= 2, "Redis 7 reports the replica's lag as well as its memory"
-        six.process(six.ports[0]).send_signal(19)  # stopped: it must hold up nobody
+        # Send SIGSTOP. A paused node must not delay the polls of the other nodes.
+        six.process(six.ports[0]).send_signal(19)
         name = f"r{six.ports[0]}"
         await watcher.until("it dead", lambda: watcher.agreed(name) is MemberState.DEAD)
         six.process(six.ports[0]).send_signal(18)
@@ -240,7 +241,8 @@ async def test_effect_on_clients_is_reported_first_for_real_servers(six: Servers
         six.say(replica, "CONFIG", "SET", "masterauth", "wrong")
         six.say(third, "CLIENT", "KILL", "TYPE", "replica")
         await reported("copies-missing/replica-link-down", third, replica)
-        await asyncio.sleep(1.1)  # its keys are counted once a second
+        # Wait for the adapter to count the node's keys, which it does once per second.
+        await asyncio.sleep(1.1)
         six.kill(third)
         six.start(third)
         await reported("data-lost/replica-has-keys", third)

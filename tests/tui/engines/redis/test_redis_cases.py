@@ -37,7 +37,9 @@ ALARMS = {
     "unread_dump": ("data-lost/snapshot-not-loaded", "r29242", "", "dump.rdb"),
     "aux_fields": ("move-stuck/half-open", "r7501 r7502", "", " 7 "),
 }
-"""The diagnosis, the nodes, the nodes to start and a datum of the message, for each recording."""
+"""For each recording, the expected diagnosis, affected nodes, nodes to start and a substring of the
+message.
+"""
 SPLIT_VIEWS = ("disagree", "forgotten", "minority_master", "reset_master", "three_owners")
 HEALTHY: dict[str, list[str]] = {
     "flushed": [],

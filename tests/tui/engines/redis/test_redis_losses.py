@@ -145,22 +145,25 @@ async def test_loss_is_still_reported_after_new_writes() -> None:
 async def test_a_master_that_read_its_append_only_file_has_lost_no_keys(
     base: str, log: str, lost: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """With `aof-use-rdb-preamble no` an empty file has no bytes: then only its growth tells."""
+    """With `aof-use-rdb-preamble no`, an empty append-only file has a size of zero, like a missing
+    one. Only the file's growth then distinguishes the two.
+    """
     cluster = Recorded(monkeypatch, "lost_appendonlydir")
     info = cluster.answers["127.0.0.1:29102"].info
     info |= {"aof_base_size": base, "aof_current_size": log}
     assert (await cluster.look(2)).fine != lost
     for answers in cluster.answers.values():
-        del answers.info["rdb_last_load_keys_loaded"]  # before Redis 7
+        del answers.info["rdb_last_load_keys_loaded"]  # Redis 6 doesn't report this field.
     assert (await cluster.look(2)).fine != lost
 
 
 @pytest.mark.parametrize(
     ("port", "fields"),
     [
-        (7303, {"rdb_last_load_keys_loaded": "3"}),  # few keys, and all of them from its disk
-        (7303, {"uptime_in_seconds": "90000"}),  # clients deleted them
-        (7303, {"db0": "keys=900,expires=0"}),  # written again since
+        (7303, {"rdb_last_load_keys_loaded": "3"}),  # The master loaded its few keys from disk.
+        # The master hasn't restarted, so clients deleted the keys.
+        (7303, {"uptime_in_seconds": "90000"}),
+        (7303, {"db0": "keys=900,expires=0"}),  # Clients have written the keys again.
     ],
 )
 async def test_a_master_with_few_keys_has_not_always_lost_them(

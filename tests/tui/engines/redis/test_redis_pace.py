@@ -78,7 +78,7 @@ async def test_failover_during_slow_polling_is_timed_to_half_a_second(
         await until_slow(watcher)
         if cause == "manual":
             before, began = await asyncio.to_thread(polling_commands, six), monotonic()
-            await asyncio.sleep(8)  # This is the period of the measurement.
+            await asyncio.sleep(8)  # Count the polling commands over 8 seconds.
             count = await asyncio.to_thread(polling_commands, six) - before - 6
             assert count / 6 / (monotonic() - began) <= 1.5
             await asyncio.to_thread(six.say, replica, "CLUSTER", "FAILOVER")

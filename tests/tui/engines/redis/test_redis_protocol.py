@@ -41,7 +41,7 @@ A, B = "a" * 40, "b" * 40
 
 
 def resp(value: object) -> bytes:
-    """A value as a server writes it."""
+    """Encode a value as a RESP reply."""
     if isinstance(value, list):
         parts = cast("list[object]", value)
         return f"*{len(parts)}\r\n".encode() + b"".join(map(resp, parts))
@@ -269,7 +269,7 @@ async def test_forgotten_node_is_no_longer_polled() -> None:
         await source.look()
         assert "CLUSTER NODES" in leaver.orders
         stayer.nodes, leaver.raw = OWN, b"-LOADING for ever\r\n"
-        await source.look()  # it is silent now, and nobody lists it
+        await source.look()  # The removed node now fails, and no other node lists it.
         asked = stayer.orders.count("CLUSTER NODES")
         leaver.orders.clear()
         leaver.raw = b""
@@ -330,7 +330,9 @@ async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll()
 
 
 def shards(**offsets: int) -> list[object]:
-    """`CLUSTER SHARDS` of one shard: nodes by the letter of their ids."""
+    """Return a `CLUSTER SHARDS` reply with one shard. Each keyword is the letter that a node's ID
+    repeats, and its value is the node's replication offset.
+    """
     nodes: list[object] = [
         ["id", letter * 40, "role", "", "replication-offset", offset, "health", "online"]
         for letter, offset in offsets.items()
@@ -353,7 +355,7 @@ async def test_replica_lag_uses_the_offsets_that_each_node_reports_for_itself() 
         lag, successor = "", ""
         while lag != "3.5 MB" or "3.5 MB" not in successor:
             assert monotonic() < deadline, (lag, successor)
-            view = fold(view, await source.look())  # a pulse a second tells it
+            view = fold(view, await source.look())  # The metrics are reported once per second.
             lag = view.nodes[NodeId(f"r{replica.port}")].extras[-1][1]
             (_, successor), *_, (_, backlog) = view.nodes[NodeId(f"r{master.port}")].extras
             await asyncio.sleep(0.01)

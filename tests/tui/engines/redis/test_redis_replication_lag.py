@@ -72,7 +72,7 @@ def test_shards_are_read_by_id() -> None:
 
 
 def test_a_link_counts_when_it_has_something_to_send() -> None:
-    """Valkey 8 calls 48 bytes of an empty buffer used, so it is the events that tell."""
+    """Valkey 8 reports 48 used bytes for an empty send buffer, so the `events` field decides."""
     idle = ["node", A, "events", "r", "send-buffer-allocated", 48, "send-buffer-used", 48]
     busy = ["node", B, "events", "rw", "send-buffer-allocated", 2_048, "send-buffer-used", 99]
     assert parse_link_queues([idle, busy, busy]) == {B: 4_096}
@@ -108,7 +108,7 @@ def test_wording_of_lag_and_backlog() -> None:
 
 
 def test_replica_has_no_lag_if_both_offsets_are_zero() -> None:
-    """Redis calls it loading for the first seconds of every cluster."""
+    """In the first seconds of a new cluster, Redis reports a replica's health as `loading`."""
     assert (
         words(
             MASTER,

@@ -26,16 +26,16 @@ SIX = f"""\
 {C} 10.0.0.3:6379@16379 master,fail? - 1795389318000 1795389317100 3 disconnected 10923-16383
 {D} 10.0.0.4:6379@16379 slave {B} 0 1795389318793 2 connected
 """
-"""Redis 6.2."""
+"""A reply in the format of Redis 6.2."""
 SEVEN = f"""\
 {A} 127.0.0.1:7001@17001,redis-1.example,shard-id=69bc myself,master - 0 0 1 connected 0-8191 8192-16383
 {B} 127.0.0.1:7002@17002,,shard-id=69bc slave,fail {A} 1795389318000 1795389317100 1 disconnected
 {C} :0@0,,shard-id=42 master,noaddr - 1795389318000 1795389317100 7 disconnected
 {D} 127.0.0.1:7004@17004 handshake - 1795389318000 0 0 connected
 """
-"""Redis 7.2."""
+"""A reply in the format of Redis 7.2."""
 FOUR = f"{A} :7001 myself,master - 0 0 connected\n{B} 10.0.0.2:7002 slave {A} 0 1 2 connected\n"
-"""Redis 3.2: no bus port, and a first line with a word too few."""
+"""A reply in the format of Redis 3.2, which has no bus port. The first line lacks one field."""
 
 
 def test_cluster_nodes_of_redis_6_is_parsed() -> None:
@@ -169,7 +169,7 @@ def test_partition_belongs_to_the_master_of_most_of_its_slots() -> None:
     table = table_of(known, named(*known))
     assert (table.slots, table.partitions, table.replicas, table.led) == (SLOTS, 256, 2, True)
     first = [table.members[owners[0]] for owners in table.owners]
-    # 5,461 slots are 85 whole partitions and 21 slots of the next, of which 43 are another's.
+    # r1's 5,461 slots fill 85 partitions and 21 slots of the next. r2 has its other 43 slots.
     assert first == ["r1"] * 85 + ["r2"] * 171
     assert {tuple(table.members[o] for o in owners) for owners in table.owners} == {
         ("r1", "r3"),

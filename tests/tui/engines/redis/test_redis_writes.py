@@ -96,7 +96,7 @@ async def test_one_shot_poll_reports_a_slot_left_open_as_stuck(
     open_between(cluster)
     for answers in cluster.answers.values():
         answers.info["cmdstat_migrate"] = "calls=12"
-    for _ in range(40):  # `poll_once` looks as long as this
+    for _ in range(40):  # `poll_once` polls for at most this long.
         told = await cluster.look()
         if not cluster.unsettled:
             break

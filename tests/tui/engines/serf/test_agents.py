@@ -183,7 +183,7 @@ DIAGNOSES = {
     "only one encrypts": (S3_UNLINKED, [("encryption-unexpected", ("s3",))]),
     "duplicate name": (S2_AWAY, [("duplicate-name", ("s2",))]),
 }
-"""The reasons of `status`, and the findings of the adapter."""
+"""The reasons that `status` reports, and the findings of the adapter."""
 
 
 @pytest.mark.parametrize("scenario", CLUSTERS)

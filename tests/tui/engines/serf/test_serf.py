@@ -77,7 +77,8 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
     source = ForeignSource("serf://" + ",".join(f"127.0.0.1:{port}" for port in rpc))
     try:
         for place in range(3):
-            first = f"127.0.0.1:{gossip[0]}"  # which may not listen yet
+            # The first agent might not be listening yet, so the other agents retry their join.
+            first = f"127.0.0.1:{gossip[0]}"
             joins = [f"-retry-join={first}", "-retry-interval=300ms"] if place else []
             agent = await asyncio.create_subprocess_exec(
                 *(SERF, "agent", f"-node=n{place + 1}", "-profile=local"),

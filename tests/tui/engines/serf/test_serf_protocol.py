@@ -186,7 +186,7 @@ def mutated(rng: Random) -> bytes:
                 del data[at : at + rng.randint(1, 40)]
             case 2:
                 data[at:at] = rng.randbytes(rng.randint(1, 12))
-            case 3:  # a length that is not true
+            case 3:  # Insert a header with a wrong length.
                 kind = rng.choice((0xDB, 0xDD, 0xDF, 0xDC, 0xDE, 0xC6, 0xC9, 0xDA))
                 data[at : at + 1] = bytes((kind,)) + rng.randbytes(4)
             case 4:
@@ -229,7 +229,8 @@ def test_fuzzed_input_does_not_crash_the_decoder_in_a_long_run() -> None:
 
 def test_member_without_a_coordinate_is_valid() -> None:
     nowhere = {"Adjustment": 0.0, "Error": 0.0, "Height": 0.0, "Vec": None}
-    place = read({"Coord": nowhere, "Ok": False}, SerfCoordinate)  # of a dead member, serf 0.9.4
+    # Serf 0.9.4 sends this response for a dead member.
+    place = read({"Coord": nowhere, "Ok": False}, SerfCoordinate)
     assert not place.ok
     assert round_trip_us(Coordinate([1.0]), place.coord or Coordinate()) == 0
 

@@ -16,7 +16,7 @@ TICK = 250_000
 
 
 class Watched:
-    """Two members that hold each other alive, and what n1 logs of n2."""
+    """Two members that list each other as alive, and the log lines of n1 about n2."""
 
     def __init__(self) -> None:
         self.differ, self.view = PollDiffer(1), ClusterView()

@@ -24,7 +24,7 @@ async def master_restarts_empty(session: Session) -> None:
     await cluster.look(2)
     cluster.play("emptied")
     await cluster.look(2)
-    cluster.play("filled")  # somebody brought them back
+    cluster.play("filled")  # An operator has restored the keys.
     await cluster.look(2)
 
 
@@ -45,7 +45,8 @@ async def master_loads_old_file(session: Session) -> None:
     master = cluster.answers["127.0.0.1:7301"].info
     master.update(db0="keys=582,expires=0,avg_ttl=0", rdb_last_load_keys_loaded="582")
     await cluster.look()
-    cluster.answers["127.0.0.1:7305"].info["master_link_status"] = "up"  # it has copied its master
+    # The replica has completed a full sync, and has lost its own keys.
+    cluster.answers["127.0.0.1:7305"].info["master_link_status"] = "up"
     await cluster.look(3)
 
 
@@ -57,7 +58,7 @@ async def replica_outlasts_empty_master(session: Session) -> None:
     cluster.play("emptied")
     cluster.answers["127.0.0.1:7806"] = kept
     await cluster.look()
-    cluster.play("emptied")  # it has copied its master
+    cluster.play("emptied")  # The replica has completed a full sync, and has lost its own keys.
     await cluster.look()
 
 
@@ -70,7 +71,8 @@ async def all_masters_restart_empty(session: Session) -> None:
     cluster.play("all_emptied")
     await cluster.look(2)
     for port in (23101, 23104):
-        cluster.answers[f"127.0.0.1:{port}"].info["db0"] = "keys=1005,expires=0"  # brought back
+        # An operator has restored the keys.
+        cluster.answers[f"127.0.0.1:{port}"].info["db0"] = "keys=1005,expires=0"
     await cluster.look(2)
 
 
@@ -143,7 +145,8 @@ async def one_master_keeps_its_keys(session: Session, kept: int, made: bool) -> 
         if made:
             answers.info["cmdstat_cluster|addslots"] = "calls=1"
     await cluster.look(2)
-    cluster.answers["127.0.0.1:23102"].info["db0"] = "keys=22,expires=0"  # written since
+    # Clients have written new keys since the restart.
+    cluster.answers["127.0.0.1:23102"].info["db0"] = "keys=22,expires=0"
     cluster.answers["127.0.0.1:23105"].info["db0"] = "keys=22,expires=0"
     await cluster.look(2)
 
@@ -164,11 +167,13 @@ async def master_ignores_snapshot(session: Session) -> None:
 async def cluster_never_held_keys(session: Session) -> None:
     cluster = play(session, "all_emptied")
     for answers in cluster.answers.values():
-        answers.info["total_net_repl_input_bytes"] = "1064"  # masters that restarted three times
+        # A replica receives this many bytes if its empty master restarts three times.
+        answers.info["total_net_repl_input_bytes"] = "1064"
         answers.info["cmdstat_cluster|nodes"] = "calls=1"
     await cluster.look(2)
     for answers in cluster.answers.values():
-        answers.info["cmdstat_cluster|addslots"] = "calls=1"  # it was made just now
+        # This counter shows that the cluster was created after the nodes started.
+        answers.info["cmdstat_cluster|addslots"] = "calls=1"
     await cluster.look(2)
 
 

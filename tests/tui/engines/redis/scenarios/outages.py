@@ -134,10 +134,12 @@ async def master_lacks_own_slots(session: Session) -> None:
 @scenario(full_coverage=("yes",), partial_coverage=("no",))
 async def forgotten_master(session: Session, covered: str) -> None:
     cluster = play(session, "forgotten")
-    if covered == "no":  # cluster-require-full-coverage: it answers for all others
+    # With `cluster-require-full-coverage no`, the node still serves the other slots.
+    if covered == "no":
         cluster.answers["127.0.0.1:27121"].info["cluster_state"] = "ok"
     await cluster.look(4)
-    for port in (27123, 27126):  # of those who answer only a replica of another master knows it
+    # Afterwards, only a replica of another master still knows the forgotten master.
+    for port in (27123, 27126):
         del cluster.answers[f"127.0.0.1:{port}"]
     await cluster.look(4)
 

@@ -9,7 +9,7 @@ from tests.tui.engines.scenario import Session, scenario
 
 
 def open_between(cluster: Recorded) -> None:
-    """Slot 7 is on its way from 7801 to 7802, by what both say."""
+    """Make nodes 7801 and 7802 both report that slot 7 is migrating from 7801 to 7802."""
     ids = {
         line.split()[1][10:14]: line.split()[0] for line in cluster.answers["127.0.0.1:7801"].nodes
     }
@@ -130,7 +130,7 @@ async def reshard_stalls(session: Session) -> None:
 async def reshard_between_slots(session: Session) -> None:
     cluster = play(session, "filled")
     for place, answers in cluster.answers.items():
-        if not place.endswith("7803"):  # it has not heard yet
+        if not place.endswith("7803"):  # Node 7803 hasn't learned of the new owner yet.
             nodes = [re.sub(r" 0-5460$", " 100-5460", line) for line in answers.nodes]
             answers.nodes = [line.replace(" 5461-10922", " 0-99 5461-10922") for line in nodes]
     await cluster.look()
