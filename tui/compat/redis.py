@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from cluster.membership.members import Address
 from tui.engines.redis.failures import classify_error
-from tui.engines.redis.health.queries import fallen_clauses
+from tui.engines.redis.health.queries import down_node_clauses
 from tui.engines.redis.slots import (
     PollResult,
 )
@@ -14,9 +14,9 @@ from tui.engines.redis.slots import (
 
 def connection_error_message(address: Address, error: Exception, *, tls: bool, met: bool) -> str:
     """Return a message for the user that explains a failed request to a Redis node."""
-    return classify_error(address, error, tls=tls, met=met).detail
+    return classify_error(address, error, tls=tls, has_responded=met).detail
 
 
 def fallen_text(case: PollResult, ids: Iterable[str]) -> str:
     """Describe nodes that are down, such as "r1 and r2 are dead, r3 is paused or hung"."""
-    return ", ".join(fallen_clauses(case, ids))
+    return ", ".join(down_node_clauses(case, ids))

@@ -68,7 +68,7 @@ class PollingAdapter(ABC, Generic[Reply]):
         contain counters or times.
         """
         row = self.describe(reply)
-        return row.opinions, row.ring and row.ring.digest, row.rule, row.filling
+        return row.opinions, row.ring and row.ring.digest, row.leadership, row.syncing_partitions
 
     def check(
         self, replies: Mapping[NodeId, Reply], errors: Mapping[NodeId, PollError]
@@ -126,7 +126,7 @@ class PollingAdapter(ABC, Generic[Reply]):
     async def look(self, every_us: int) -> Poll:
         """Poll the cluster once."""
         poll = await self.report(await self.poller.poll(), every_us)
-        diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.troubles if f.alarm]
+        diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
         if diagnoses != self._diagnoses:
             self._diagnoses = diagnoses
             self.poller.stay_fast()

@@ -100,7 +100,7 @@ class RecoveryTracker:
             if processes is not None:
                 _find_restarts(failure, processes, poll, down)
             _update_process_stages(failure, poll.at)
-            unit = poll.telling.hint_unit if poll.telling is not None else "hints"
+            unit = poll.engine_info.hint_unit if poll.engine_info is not None else "hints"
             is_away = name in down or (bool(hints[name]) and not _is_trusted(poll, name))
             if _has_left(poll, name):
                 _drop_unfinished_hint_stages(failure)

@@ -121,13 +121,13 @@ class Cluster(PollingAdapter[Reply]):
 
 
 def subcodes(poll: Poll) -> list[str]:
-    return [finding.subcode for finding in poll.troubles]
+    return [finding.subcode for finding in poll.findings]
 
 
 @in_virtual_time
 async def test_first_poll_discovers_all_members() -> None:
     poll = await Cluster(5).look(0)
-    assert (sorted(poll.rows), poll.troubles) == (["n0", "n1", "n2", "n3", "n4"], ())
+    assert (sorted(poll.rows), poll.findings) == (["n0", "n1", "n2", "n3", "n4"], ())
 
 
 @in_virtual_time

@@ -8,7 +8,7 @@ from tui.engines.registry import ENGINES
 
 
 def test_no_module_imports_the_package_of_another_system() -> None:
-    """Adapters are checked here, so a new system needs no entry in the import-linter contracts."""
+    """This test covers every adapter, so a new system needs no entry in the import-linter contracts."""
     graph = grimp.build_graph("tui", cache_dir=None)
     for package in {engine.adapter.rpartition(".")[0] for engine in ENGINES.values()}:
         modules = graph.find_descendants(package) | {package}

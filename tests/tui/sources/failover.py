@@ -52,10 +52,10 @@ class Story:
                 name,
                 {n: PolledState(state if n == M1 != name else ALIVE) for n in NAMES},
                 started_at=started if name == M1 else 500_000,
-                heard=dict.fromkeys(NAMES, 1000000),
+                last_contact=dict.fromkeys(NAMES, 1000000),
                 ring=held.get(name, WHOLE),
-                filling=filling if name == M1 else (),
-                rule=self.rules.get(name, FollowedMaster(name, 1, leads=name != S1)),
+                syncing_partitions=filling if name == M1 else (),
+                leadership=self.rules.get(name, FollowedMaster(name, 1, leads=name != S1)),
             )
             for name in NAMES
             if name != M1 or still_answers or (state is ALIVE and not silent)

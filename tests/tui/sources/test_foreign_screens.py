@@ -195,7 +195,7 @@ def test_long_names_are_not_truncated_in_last_heard_times() -> None:
         name: PolledNode(
             name,
             dict.fromkeys(names, PolledState(MemberState.ALIVE)),
-            heard={n: START for n in names if n != name},
+            last_contact={n: START for n in names if n != name},
         )
         for name in names
     }

@@ -117,7 +117,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         return PolledNode(
             name=reply.name,
             opinions=opinions,
-            window=reply.address,
+            polled_address=reply.address,
             engine=f"Cassandra {reply.topology.version}",
             started_at=(own.generation or 0) * 1_000_000 if own else 0,
             extras=tuple(_extras(reply)),
@@ -182,11 +182,11 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         )
         poll = await super().report(responded, every_us)
         # Gossip takes seconds, so a one-shot command needs the longer time limit of a measurement.
-        measures = poll.unsettled or state.has_pending_estimate or is_waiting
+        measuring = poll.unsettled or state.has_pending_estimate or is_waiting
         return replace(
             poll,
-            unsettled=measures,
-            measures=measures,
+            unsettled=measuring,
+            measuring=measuring,
             recovery=tuple(self._recovery.stages(state)),
             skipped_checks=tuple(health.skipped_checks(state)),
         )
@@ -225,7 +225,7 @@ def _extras(reply: NodeReport) -> Iterator[tuple[str, str]]:
     yield "version", reply.topology.version
 
 
-def open_engine(scheme: str, rest: str, _hear: object) -> CassandraAdapter:
+def open_engine(scheme: str, location: str, _on_fact: object) -> CassandraAdapter:
     """Create an adapter for [USER@]HOST:PORT,...[?OPTION=...]. Raises ValueError or EngineError."""
-    options = parse_connect_options(scheme, rest, PORT, "CASSANDRA", tls=scheme == "cassandras")
+    options = parse_connect_options(scheme, location, PORT, "CASSANDRA", tls=scheme == "cassandras")
     return CassandraAdapter(options.addresses, Access(options.user, options.password, options.tls))

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
-from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, lacking
+from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
 from tui.engines.cassandra.replies import STOPPED
 from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent, subject
 from tui.engines.checks import quorum_of
@@ -29,7 +29,7 @@ STARTUP_US: Final = 300_000_000
 """Microseconds after its start during which a node might not have opened its client port yet."""
 
 
-class Revival(NamedTuple):
+class RecoveryAction(NamedTuple):
     """An action that brings a node back."""
 
     verb: str
@@ -38,12 +38,12 @@ class Revival(NamedTuple):
     """The label of the recovery stage."""
 
 
-START: Final = Revival("start", "Start the node")
-RESTART: Final = Revival("restart", "Restart the node")
-RESUME: Final = Revival("resume or restart", "Resume the node")
-START_OR_RECONNECT: Final = Revival("start or reconnect", "Start the node")
-RECONNECT: Final = Revival(f"{NETWORK_STEP} of", "Reconnect")
-AWAIT_REPLACEMENT: Final = Revival("wait for the replacement of", "Stream data")
+START: Final = RecoveryAction("start", "Start the node")
+RESTART: Final = RecoveryAction("restart", "Restart the node")
+RESUME: Final = RecoveryAction("resume or restart", "Resume the node")
+START_OR_RECONNECT: Final = RecoveryAction("start or reconnect", "Start the node")
+RECONNECT: Final = RecoveryAction(f"{NETWORK_STEP} of", "Reconnect")
+AWAIT_REPLACEMENT: Final = RecoveryAction("wait for the replacement of", "Stream data")
 
 
 class Shortage(NamedTuple):
@@ -78,9 +78,9 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
         finding = _quorum_finding(state, shortages, down, through)
         explained.update(finding.nodes)
         lasts_us = 0 if down <= state.down else DISAGREEMENT_US
-        yield CandidateFinding(finding, lasts_us, number, passes=True)
+        yield CandidateFinding(finding, lasts_us, number, report_at_once=True)
     for number, finding in enumerate(_check_factors(state, undersized)):
-        yield CandidateFinding(finding, about=-1 - number)
+        yield CandidateFinding(finding, object_id=-1 - number)
     if dead := ordered(state.down.intersection(state.owners) - explained):
         yield CandidateFinding(_dead_owner_finding(state, dead, clients_fail=bool(outages)))
     yield from _check_disagreement(state)
@@ -100,7 +100,7 @@ def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortag
             levels += [("LOCAL_QUORUM", dc, factor) for dc, factor in group.factors]
         for level, dc, factor in levels:
             counted_nodes = {name for name in live if dc in (ANY_DC, state.owners[name].dc)}
-            ranges = lacking(group.layout, counted_nodes, quorum_of(factor))
+            ranges = under_replicated_ranges(group.layout, counted_nodes, quorum_of(factor))
             if ranges.share:
                 yield Shortage(level, dc, group, ranges)
 
@@ -158,16 +158,16 @@ def _quorum_finding(
     brief = f"{subject(names)} {'down' if len(stopped) == len(names) else 'unreachable'}"
     cause = f"{brief} ({_qualifiers(state, names)})"
     live = state.owners.keys() - state.down
-    if not dc and (lost := lacking(group.layout, live, 1).share):
+    if not dc and (lost := under_replicated_ranges(group.layout, live, 1).share):
         impact += f", and {percent(lost)} of {group.names[0]} has no live replica"
     if any(shortage.group.is_auth for shortage in shortages):
         cause += f", so logins can {'fail' if group.is_auth else 'fail too'}"
     return Finding(
         "queries-refused", impact, cause, names,
         must_start=tuple(name for name in stopped if state.failure_of(name) == "refused"),
-        next_step=_revival_step(state, names, coordinators), short=short, short_cause=brief,
+        next_step=_recovery_step(state, names, coordinators), short=short, short_cause=brief,
         subcode="no-local-quorum" if dc else "no-quorum", link="ring", rings=rings,
-        short_step=_short_revival_step(state, stopped) if stopped else NETWORK_STEP,
+        short_step=_short_recovery_step(state, stopped) if stopped else NETWORK_STEP,
     )  # fmt: skip
 
 
@@ -184,19 +184,21 @@ def _dead_owner_finding(
     impact = "Fewer replicas are available"
     rings: tuple[str, ...] = ()
     for group in state.groups:
-        ranges = lacking(group.layout, live, len(group.layout.owners[0]))
+        ranges = under_replicated_ranges(group.layout, live, len(group.layout.owners[0]))
         if not ranges.nodes.isdisjoint(dead):
             impact = f"{percent(ranges.share)} of {group.label} has a replica down"
             rings = group.names
             break
-    first = step = _revival_step(state, dead)
-    can_be_lost = [name for name in dead if revival_of(state, name) in (START, START_OR_RECONNECT)]
-    if can_be_lost and not clients_fail and not state.newcomers():
+    first = step = _recovery_step(state, dead)
+    can_be_lost = [
+        name for name in dead if recovery_action_of(state, name) in (START, START_OR_RECONNECT)
+    ]
+    if can_be_lost and not clients_fail and not state.unlisted_peers():
         name = can_be_lost[0]
         step += f"; if {'it' if len(dead) == 1 else name} is lost, {_replacement_step(name)}"
     return Finding(
         "copies-missing", impact, cause, dead, next_step=step, first_step=first,
-        short_step=_short_revival_step(state, dead), short_cause=brief, subcode="dead-owner",
+        short_step=_short_recovery_step(state, dead), short_cause=brief, subcode="dead-owner",
         link="ring", rings=rings,
     )  # fmt: skip
 
@@ -234,7 +236,7 @@ def _check_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
         next_step=f"if this persists, {NETWORK_STEP}, and check nodetool statusgossip",
         short_step=NETWORK_STEP, subcode="up-down-differ",
     )  # fmt: skip
-    yield CandidateFinding(finding, DISAGREEMENT_US, passes=True)
+    yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
 
 
 def unresponsive_owners(state: ClusterState, kind: PollErrorKind) -> tuple[NodeId, ...]:
@@ -267,7 +269,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             next_step=f"if this persists, resume or restart {joined(names)}",
             short_step=f"resume or restart {joined(names, 2)}", subcode="member-hung",
         )  # fmt: skip
-        yield CandidateFinding(finding, DISAGREEMENT_US, passes=True)
+        yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
 
 
 def _qualifiers(state: ClusterState, names: Collection[NodeId]) -> str:
@@ -284,7 +286,7 @@ def _qualifiers(state: ClusterState, names: Collection[NodeId]) -> str:
     return "; ".join([*parts, ESTIMATE_NOTE] if state.is_estimate(names) else parts)
 
 
-def revival_of(state: ClusterState, name: NodeId) -> Revival:
+def recovery_action_of(state: ClusterState, name: NodeId) -> RecoveryAction:
     """Return the action that brings back a node that its peers consider down."""
     kind = state.failure_of(name)
     if name in state.reports or kind in ("not-ready", "auth"):
@@ -297,28 +299,28 @@ def revival_of(state: ClusterState, name: NodeId) -> Revival:
     return RESUME if kind == "timeout" else START_OR_RECONNECT
 
 
-def _revival_step(
+def _recovery_step(
     state: ClusterState, names: Collection[NodeId], observers: Sequence[NodeId] = ()
 ) -> str:
     """Return advice on how to bring back nodes that their peers consider down. If the peers
     disagree, `observers` are the peers that consider the nodes down.
     """
-    steps: dict[Revival, list[NodeId]] = {}
+    steps: dict[RecoveryAction, list[NodeId]] = {}
     for name in names:
-        steps.setdefault(revival_of(state, name), []).append(name)
+        steps.setdefault(recovery_action_of(state, name), []).append(name)
     verbs = {action: action.verb for action in steps}
     if observers:
         source = joined([*observers], 3)
         verbs[RECONNECT] = f"restore the network connection from {source} to the storage port of"
     step = ", and ".join(f"{verbs[action]} {joined(nodes)}" for action, nodes in steps.items())
-    if (newcomers := state.newcomers()) and not steps.keys() <= {RECONNECT, AWAIT_REPLACEMENT}:
+    if (newcomers := state.unlisted_peers()) and not steps.keys() <= {RECONNECT, AWAIT_REPLACEMENT}:
         return f"unless {subject(newcomers)} starting as a replacement, {step}"
     return step
 
 
-def _short_revival_step(state: ClusterState, names: Sequence[NodeId]) -> str:
-    if len(step := _revival_step(state, names)) <= SHORT_STEP_MAX:
+def _short_recovery_step(state: ClusterState, names: Sequence[NodeId]) -> str:
+    if len(step := _recovery_step(state, names)) <= SHORT_STEP_MAX:
         return step
-    if newcomers := state.newcomers():
+    if newcomers := state.unlisted_peers():
         return f"check whether {newcomers[0]} is a replacement"
     return f"bring {joined([*names], 3)} back"

@@ -93,7 +93,7 @@ class CassandraClient:
 
     def _on_event(self, change: str, host: str, port: int) -> None:
         if change in ("UP", "DOWN"):
-            self._liveness.record_event(_join(host, port), change == "UP", clock.now())
+            self._liveness.record_event(_format_address(host, port), change == "UP", clock.now())
         self._on_change()
 
     async def _read(self, connection: Connection, row: type[Row]) -> tuple[Row, ...]:
@@ -128,7 +128,7 @@ class CassandraClient:
             self._read(connection, HintRow),
             self._read(connection, StreamRow),
         )
-        name_of = _namer((row.address, row.port) for row in members)
+        name_of = _name_resolver((row.address, row.port) for row in members)
         gossip = {name_of(row.address, row.port): _normalized(row) for row in members}
         at, membership = clock.now(), {n: (row.status, row.schema) for n, row in gossip.items()}
         if self._topology is None or membership != self._membership or at >= self._topology_due:
@@ -147,7 +147,7 @@ class CassandraClient:
         }
         verdicts[self._topology.name] = Verdict(True)
         streams = tuple(
-            (tuple(sorted(name_of(*_split(peer)) for peer in row.peers or ())), row)
+            (tuple(sorted(name_of(*_parse_address(peer)) for peer in row.peers or ())), row)
             for row in stream_rows
         )
         return NodeReport(
@@ -195,7 +195,7 @@ class CassandraClient:
             name_of(own.peer, own.peer_port),
             local.release_version,
             partitioner,
-            _shared(tuple(sorted(owners, key=lambda node: node.name))),
+            _intern_token_map(tuple(sorted(owners, key=lambda node: node.name))),
             tuple((name, factors[name]) for name in sorted(factors)),
             settings.get("hinted_handoff_enabled") != "false",
             parse_duration_us(settings.get("max_hint_window", "")),
@@ -209,7 +209,7 @@ class CassandraClient:
 
 
 @lru_cache(maxsize=8)
-def _shared(owners: tuple[TokenOwner, ...]) -> tuple[TokenOwner, ...]:
+def _intern_token_map(owners: tuple[TokenOwner, ...]) -> tuple[TokenOwner, ...]:
     """Return a shared instance of a token map, so that equal maps are stored only once and can be
     compared quickly.
     """
@@ -217,17 +217,17 @@ def _shared(owners: tuple[TokenOwner, ...]) -> tuple[TokenOwner, ...]:
 
 
 @lru_cache(maxsize=4_096)
-def _canonical(host: str) -> str:
+def _canonical_ip(host: str) -> str:
     """Return the short form of an IP address. Raises ValueError if the address is invalid."""
     return str(ip_address(host.strip("[]").partition("%")[0]))
 
 
-def _join(host: str, port: int) -> Address:
-    host = _canonical(host)
+def _format_address(host: str, port: int) -> Address:
+    host = _canonical_ip(host)
     return Address(f"[{host}]:{port}" if ":" in host else f"{host}:{port}")
 
 
-def _split(text: str) -> tuple[str, int]:
+def _parse_address(text: str) -> tuple[str, int]:
     """Split Java's form of a socket address, which is `[NAME/]IP:PORT`."""
     host, _, port = text.rpartition("/")[2].rpartition(":")
     return host, int(port)
@@ -235,14 +235,18 @@ def _split(text: str) -> tuple[str, int]:
 
 def _normalized(row: GossipRow) -> GossipRow:
     text = row.native_address_and_port
-    return replace(row, native_address_and_port=_join(*_split(text))) if text else row
+    return (
+        replace(row, native_address_and_port=_format_address(*_parse_address(text)))
+        if text
+        else row
+    )
 
 
-def _namer(members: Iterable[tuple[str, int]]) -> Callable[[str, int], NodeId]:
+def _name_resolver(members: Iterable[tuple[str, int]]) -> Callable[[str, int], NodeId]:
     """Return a function that names a member by its IP address, as nodetool does. The name includes
     the storage port if several members share the address.
     """
-    counts = Counter(_canonical(host) for host, _ in members)
+    counts = Counter(_canonical_ip(host) for host, _ in members)
     return lambda host, port: NodeId(
-        _join(host, port) if counts[_canonical(host)] > 1 else _canonical(host)
+        _format_address(host, port) if counts[_canonical_ip(host)] > 1 else _canonical_ip(host)
     )

@@ -108,7 +108,9 @@ def replica_sets(layout: RingLayout) -> tuple[ReplicaSet, ...]:
     return tuple(ReplicaSet(nodes, length / ring_size(layout)) for nodes, length in lengths.items())
 
 
-def lacking(layout: RingLayout, live: Collection[NodeId], needed: int) -> ReplicaSet:
+def under_replicated_ranges(
+    layout: RingLayout, live: Collection[NodeId], needed: int
+) -> ReplicaSet:
     """Find the ranges that have fewer than `needed` replicas in `live`. Return all replicas of
     those ranges, and the share of the ring that the ranges cover.
     """

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from cluster.observed import RecoveryStage
-from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, revival_of
+from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
 from tui.engines.cassandra.health import past_hint_window
 from tui.engines.cassandra.replies import REPAIR, micros
 from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
@@ -73,7 +73,7 @@ class Recovery:
 
     def stages(self, state: ClusterState) -> Iterator[RecoveryStage]:
         for name in ordered(state.down.intersection(state.owners)):
-            action = revival_of(state, name)
+            action = recovery_action_of(state, name)
             if action is not AWAIT_REPLACEMENT:
                 detail = f"No node takes over the tokens of {name} automatically."
                 yield RecoveryStage(name, action.stage, "manual", detail)

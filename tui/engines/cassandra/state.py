@@ -86,7 +86,7 @@ class ClusterState:
         error = self.errors.get(name)
         return error.kind if error else ""
 
-    def newcomers(self) -> tuple[NodeId, ...]:
+    def unlisted_peers(self) -> tuple[NodeId, ...]:
         """Return the nodes that are connected to a member, but have no state in the ring yet."""
         connected = {
             name

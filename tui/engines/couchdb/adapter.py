@@ -164,7 +164,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         is_starting = any(e.pending and not (e.reply or e.error) for e in self.poller.endpoints)
         if state is None:
             poll = await super().report(responded, every_us)
-            return replace(poll, unsettled=is_starting, measures=is_starting)
+            return replace(poll, unsettled=is_starting, measuring=is_starting)
         self._track_changes(state)
         is_loading = not all(reply.maps.complete for reply in state.replies.values())
         self._unknown_database = None if is_loading else self._find_database(state)
@@ -177,15 +177,15 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._recovery.start_verifications(state, clock.now())  # The round can have found a lag.
         self._catch_ups = self._recovery.measure(state, clock.now())
         poll = await super().report([e for e in responded if e in self.poller.endpoints], every_us)
-        measures = is_starting or is_loading or self.copies.measuring
+        measuring = is_starting or is_loading or self.copies.measuring
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
         step = choose_step(state, self._catch_ups)
         return replace(
             poll,
             silent={name: f"{name} was removed from the cluster" for name in former} | poll.silent,
-            troubles=_mark_risks(with_one_step(_without_repeats(poll.troubles), step)),
-            unsettled=poll.unsettled or measures,
-            measures=measures,
+            findings=_mark_risks(with_one_step(_without_repeats(poll.findings), step)),
+            unsettled=poll.unsettled or measuring,
+            measuring=measuring,
             recovery=tuple(self._recovery.stages(state, self._catch_ups)),
             skipped_checks=tuple(self._skipped_checks(state, poll.at)),
         )
@@ -290,10 +290,10 @@ def _extras(reply: NodeReply) -> Iterator[tuple[str, str]]:
     yield "version", reply.version
 
 
-def open_engine(scheme: str, rest: str, _hear: object) -> CouchAdapter:
+def open_engine(scheme: str, location: str, _on_fact: object) -> CouchAdapter:
     """Create an adapter for [USER@]HOST:PORT,...[?OPTION=...]. Raises ValueError or EngineError."""
     tls = scheme == "couchdbs"
     port = TLS_PORT if tls else PORT
-    options = parse_connect_options(scheme, rest, port, "COUCHDB", tls=tls, extra=("database",))
+    options = parse_connect_options(scheme, location, port, "COUCHDB", tls=tls, extra=("database",))
     # The query's decoder turns "+" into a space, and only "+" is valid in a database name.
     return CouchAdapter(options, options.extra.get("database", "").replace(" ", "+"))

@@ -87,8 +87,8 @@ def _stop_divergence(state: ClusterState) -> Step | None:
     if not state.created_twice:
         return None
     name = state.created_twice[0]
-    short = f"stop writing to {name} on {name_or_count(state.dissenters(name))}"
-    text = f"stop writing to {name} on {joined(state.dissenters(name))}, then reconnect the nodes"
+    short = f"stop writing to {name} on {name_or_count(state.nodes_with_other_map(name))}"
+    text = f"stop writing to {name} on {joined(state.nodes_with_other_map(name))}, then reconnect the nodes"
     return Step(text, short, ("created-twice",))
 
 

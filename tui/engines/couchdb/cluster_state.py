@@ -84,7 +84,7 @@ class ClusterState:
             if have_separate_origins([maps[name] for maps in all_maps if name in maps])
         ]
 
-    def dissenters(self, database: str) -> tuple[NodeId, ...]:
+    def nodes_with_other_map(self, database: str) -> tuple[NodeId, ...]:
         """Return the nodes that lack a database's shard map, or else the nodes that have its least
         common revision. The database must be in `differing`.
         """

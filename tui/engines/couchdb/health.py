@@ -52,7 +52,9 @@ def check_cluster(
             progress = _describe_maintenance(catch_ups)
             shortage = replace(shortage, cause=shortage.cause + f"; {progress}" * bool(progress))
         passes = state.hung.isdisjoint(shortage.nodes)
-        by_subcode[shortage.subcode] = [CandidateFinding(shortage, SETTLE_US, passes=passes)]
+        by_subcode[shortage.subcode] = [
+            CandidateFinding(shortage, SETTLE_US, report_at_once=passes)
+        ]
     yield from by_subcode.get("no-live-copy", ())
     yield from _check_conflicts(state)
     yield from _check_created_twice(state)
@@ -90,7 +92,7 @@ def _check_conflicts(state: ClusterState) -> Iterator[CandidateFinding]:
 
 def _check_created_twice(state: ClusterState) -> Iterator[CandidateFinding]:
     if names := state.created_twice:
-        nodes = state.dissenters(names[0])
+        nodes = state.nodes_with_other_map(names[0])
         finding = Finding(
             "data-diverges", f"Some writes to {describe_databases(names)} will be hidden",
             f"it was created a second time on {joined(nodes)}", nodes,
@@ -105,7 +107,7 @@ def _check_map_differences(
     names = [name for name in differing if name not in state.created_twice]
     if not names:
         return
-    name, nodes = names[0], state.dissenters(names[0])
+    name, nodes = names[0], state.nodes_with_other_map(names[0])
     kind = "a different" if name in state.replies[nodes[0]].maps.by_database else "no"
     finding = Finding(
         "owners-disagree", f"Requests for {describe_databases(names)} depend on the node",
@@ -254,7 +256,7 @@ def _check_load_balancing(state: ClusterState) -> Iterator[CandidateFinding]:
             f"/_up reports {status}", nodes, next_step=step, short_step=short_step,
             short=f"Load balancers skip {name_or_count(nodes)}", subcode="not-in-service",
         )  # fmt: skip
-        yield CandidateFinding(finding, about=hash(status))
+        yield CandidateFinding(finding, object_id=hash(status))
 
 
 def _check_member_lists(state: ClusterState) -> Iterator[CandidateFinding]:

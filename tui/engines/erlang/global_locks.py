@@ -109,4 +109,4 @@ def _candidate(
         "writes-refused", impact, cause, (lock.node,), next_step=step, subcode=subcode
     )
     delay_us = 0 if lock.held_s >= STUCK_AFTER_S else _NOT_YET_US
-    return CandidateFinding(finding, delay_us, about=int(lock.is_registry_lock))
+    return CandidateFinding(finding, delay_us, object_id=int(lock.is_registry_lock))

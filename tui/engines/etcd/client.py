@@ -122,39 +122,41 @@ class EtcdSession:
         """The error with which a member rejected the password. All members share their users."""
         self._login_lock = asyncio.Lock()
 
-    async def request(self, at: Address, path: str, body: bytes | None = None) -> bytes:
+    async def request(self, address: Address, path: str, body: bytes | None = None) -> bytes:
         """Send a request and return the response body, logging in first if the member requires it.
 
         Raise `PollError` if the request fails.
         """
         token = self._token
-        code, response = await self._send(at, path, body, token)
+        code, response = await self._send(address, path, body, token)
         if code != 200 and self._user and _wants_login(response):
             async with self._login_lock:
                 if self._token == token:
-                    self._token = await self._log_in(at)
-            code, response = await self._send(at, path, body, self._token)
+                    self._token = await self._log_in(address)
+            code, response = await self._send(address, path, body, self._token)
         if code != 200:
-            raise self._refusal(at, code, response)
+            raise self._refusal(address, code, response)
         return response
 
-    async def _log_in(self, at: Address) -> str:
+    async def _log_in(self, address: Address) -> str:
         if self._rejection is not None:
             raise self._rejection.with_traceback(None)
         login = encode({"name": self._user, "password": self._password})
-        code, response = await self._http.request(at, LOGIN, login, _REQUIRE_LEADER)
+        code, response = await self._http.request(address, LOGIN, login, _REQUIRE_LEADER)
         if code != 200:
-            error = self._refusal(at, code, response)
+            error = self._refusal(address, code, response)
             self._rejection = None if error.retry else error
             raise error
         return read(response, Token).token
 
     async def _send(
-        self, at: Address, path: str, body: bytes | None, token: str
+        self, address: Address, path: str, body: bytes | None, token: str
     ) -> tuple[int, bytes]:
-        return await self._http.request(at, path, body, {"Authorization": token} if token else {})
+        return await self._http.request(
+            address, path, body, {"Authorization": token} if token else {}
+        )
 
-    def _refusal(self, at: Address, code: int, response: bytes) -> EtcdError:
+    def _refusal(self, address: Address, code: int, response: bytes) -> EtcdError:
         """Convert an error response to an `EtcdError` with advice."""
         try:
             refusal = read(response, Refusal)
@@ -163,97 +165,105 @@ class EtcdSession:
         text = (refusal.error or refusal.message).removeprefix("etcdserver: ")
         if b"CommonName" in response:
             detail = (
-                f"{at} rejects client certificates with a common name on this API; use a "
+                f"{address} rejects client certificates with a common name on this API; use a "
                 "certificate without one, and specify a user"
             )
             return EtcdError(detail, "auth", "common-name")
         if not text or code == 404:
-            detail = f"{at} responded, but not as an etcd member (HTTP {code})"
+            detail = f"{address} responded, but not as an etcd member (HTTP {code})"
             if text == NO_PATH:
                 detail += "; for a masterless node, omit etcd://"
                 return EtcdError(detail, "wrong-protocol", "masterless-node")
             return EtcdError(detail, "wrong-protocol")
         if "invalid user ID or password" in text:
-            return EtcdError(f"{at} rejected the user name or password", "auth", "wrong-password")
+            return EtcdError(
+                f"{address} rejected the user name or password", "auth", "wrong-password"
+            )
         if "authentication is not enabled" in text:
             detail = (
-                f"{at} has authentication disabled, but a user was given; omit the user (check "
+                f"{address} has authentication disabled, but a user was given; omit the user (check "
                 "$ETCDCTL_USER too)"
             )
             return EtcdError(detail, "auth", "needless-user")
         if _wants_login(response):
             detail = (
-                f"{at} requires a user and a password; use "
+                f"{address} requires a user and a password; use "
                 f"{self.scheme.replace('http', 'etcd')}://USER@HOST:PORT with --password-file FILE"
             )
             return EtcdError(detail, "auth", "user-required")
         if "permission denied" in text:
-            detail = f"the user lacks permission on {at}; it needs the root role"
+            detail = f"the user lacks permission on {address}; it needs the root role"
             return EtcdError(detail, "auth", "no-permission")
         if "not supported for learner" in text:
-            return learner_error(at)
+            return learner_error(address)
         if "no leader" in text or "timed out" in text:
             detail = (
-                f"{at} cannot verify passwords now because it has no leader, and it rejects all "
+                f"{address} cannot verify passwords now because it has no leader, and it rejects all "
                 "writes"
             )
             return EtcdError(detail, "not-ready", "no-leader")
-        return EtcdError(f"{at} rejected the request: {text}")
+        return EtcdError(f"{address} rejected the request: {text}")
 
-    async def identify_port(self, at: Address, error: PollError) -> PollError:
-        """Probe `at` to find out whether it is an etcd port that doesn't serve the JSON gateway.
+    async def identify_port(self, address: Address, error: PollError) -> PollError:
+        """Probe `address` to find out whether it is an etcd port that doesn't serve the JSON gateway.
 
         If it is, return an error that identifies the type of port. Otherwise, return `error`,
         possibly with a hint added.
         """
         if not isinstance(error, EtcdError):  # There was no HTTP/1 response.
             advice = "specify the port of the JSON gateway (--listen-client-http-urls)"
-            if await speaks_http2(at, self.tls):
-                return EtcdError(f"{at} serves only gRPC; {advice}", "wrong-protocol", "grpc-only")
+            if await speaks_http2(address, self.tls):
+                return EtcdError(
+                    f"{address} serves only gRPC; {advice}", "wrong-protocol", "grpc-only"
+                )
             if self.tls is None:
                 return error
             # With TLS, a gRPC server can also reject the probe.
             hint = f"if it doesn't use TLS, use etcd://; if it serves only gRPC, {advice}"
             return PollError(error.kind, f"{error.detail}; {hint}")
-        version, metrics = await asyncio.gather(self._get(at, VERSION), self._get(at, METRICS))
+        version, metrics = await asyncio.gather(
+            self._get(address, VERSION), self._get(address, METRICS)
+        )
         has_version, has_metrics = b'"etcdserver"' in version, b"etcd_server_" in metrics
         if has_version and has_metrics:
             detail = (
-                f"{at} is an etcd member whose JSON gateway is disabled; restart it with "
+                f"{address} is an etcd member whose JSON gateway is disabled; restart it with "
                 "--enable-grpc-gateway=true"
             )
             return EtcdError(detail, "wrong-protocol", "no-gateway")
         if has_version or has_metrics:
             port = "peer" if has_version else "metrics"
-            detail = f"{at} is the {port} port of an etcd member; specify its client port"
+            detail = f"{address} is the {port} port of an etcd member; specify its client port"
             return EtcdError(
                 detail, "wrong-protocol", "peer-port" if has_version else "metrics-port"
             )
         return error
 
-    async def list_through_peer_port(self, at: Address, cluster_id: int) -> list[Member]:
-        """Fetch the member list through the peer port of the member at `at`. Return an empty list
+    async def list_through_peer_port(self, address: Address, cluster_id: int) -> list[Member]:
+        """Fetch the member list through the peer port of the member at `address`. Return an empty list
         if that isn't possible.
 
         A learner serves the member list only on its peer port. The port can be found only if it is
         specified on the member's command line.
         """
-        peer_port = parse_peer_port(await self._get(at, DEBUG_VARIABLES))
+        peer_port = parse_peer_port(await self._get(address, DEBUG_VARIABLES))
         if peer_port is None:
             return []
         scheme, port = peer_port
         if scheme != self.scheme:  # An unencrypted list must not direct a TLS session.
             return []
-        return await fetch_members(Address(f"{at.rpartition(':')[0]}:{port}"), self.tls, cluster_id)
+        return await fetch_members(
+            Address(f"{address.rpartition(':')[0]}:{port}"), self.tls, cluster_id
+        )
 
-    async def _get(self, at: Address, path: str) -> bytes:
+    async def _get(self, address: Address, path: str) -> bytes:
         """Send an unauthenticated GET request and return the response body.
 
         Return empty bytes if the request fails or times out.
         """
         with suppress(PollError, TimeoutError):
             async with asyncio.timeout(PROBE_TIMEOUT_S):
-                code, body = await self._send(at, path, None, "")
+                code, body = await self._send(address, path, None, "")
                 return body if code == 200 else b""
         return b""
 
@@ -261,7 +271,7 @@ class EtcdSession:
         await self._http.close()
 
 
-def learner_error(at: Address, status: Status | None = None) -> EtcdError:
+def learner_error(address: Address, status: Status | None = None) -> EtcdError:
     """Build the error for an address that belongs to a learner.
 
     A learner neither lists the members nor issues tokens. If `status` is given, the message also
@@ -272,7 +282,7 @@ def learner_error(at: Address, status: Status | None = None) -> EtcdError:
         alarms = ", ".join(sorted({alarm.kind for alarm in status.alarms}))
         known = f" (it has a leader, and reports {f'the alarm {alarms}' if alarms else 'no alarm'})"
     detail = (
-        f"{at} is a learner, which cannot list the members{known}; specify the client address of a "
+        f"{address} is a learner, which cannot list the members{known}; specify the client address of a "
         "voting member"
     )
     return EtcdError(detail, "not-ready", "learner")

@@ -35,14 +35,14 @@ class DiskLatency:
         self._first_read_at = 0
         self._measure_until = 0
 
-    def update(self, figures: Mapping[str, float], at: int) -> None:
+    def update(self, metrics: Mapping[str, float], at: int) -> None:
         """Record a reading of the member's metrics."""
-        count = figures.get(f"{self._histogram}_count", 0.0)
+        count = metrics.get(f"{self._histogram}_count", 0.0)
         if not count:
             return
-        seconds = figures.get(f"{self._histogram}_sum", 0.0)
+        seconds = metrics.get(f"{self._histogram}_sum", 0.0)
         is_slow_on_average = seconds / count > SLOW_DISK_BOUNDS_S[self._histogram]
-        fast = figures.get(f"{self._histogram}_bucket", 0.0 if is_slow_on_average else count)
+        fast = metrics.get(f"{self._histogram}_bucket", 0.0 if is_slow_on_average else count)
         totals = _Totals(count, count - fast, seconds)
         if count < self._baseline.operations:  # The member has restarted.
             self._baseline, self.slow_us = _Totals(), 0

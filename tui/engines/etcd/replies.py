@@ -181,7 +181,7 @@ _PREFIXES: Final = (
 )
 
 
-def is_read(line: str) -> bool:
+def is_wanted_metric(line: str) -> bool:
     """Return whether a line of Prometheus metrics is worth parsing. A member returns thousands of
     lines, and most are counters with the value zero.
     """
@@ -192,7 +192,7 @@ def parse_metrics(text: str) -> MemberMetrics:
     """Parse metrics in the Prometheus text format. Raises ValueError."""
     from prometheus_client.parser import text_string_to_metric_families
 
-    lines = filter(is_read, text.splitlines())
+    lines = filter(is_wanted_metric, text.splitlines())
     peers: set[int] = set()
     figures: dict[str, float] = {}
     member_id, version = 0, ""

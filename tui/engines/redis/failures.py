@@ -185,11 +185,11 @@ def not_a_cluster_error(
 
 
 def classify_error(
-    address: Address, error: Exception, *, tls: bool, met: bool, connected: bool = True
+    address: Address, error: Exception, *, tls: bool, has_responded: bool, connected: bool = True
 ) -> RedisError:
     """Convert an error reply or a connection error to a `RedisError`.
 
-    `met` is true if the node has responded before, which shows that its address is correct.
+    `has_responded` is true if the node has responded before, which shows that its address is correct.
     `connected` is true if the node has accepted a connection.
     """
     if subcode := classify_reply(error):
@@ -204,14 +204,14 @@ def classify_error(
     if isinstance(error, ssl.SSLError):
         return _classify_tls_error(address, error)
     if isinstance(error, TimeoutError):
-        hint = "; if it doesn't use TLS, use redis://" if tls and not met else ""
+        hint = "; if it doesn't use TLS, use redis://" if tls and not has_responded else ""
         summary = f"{NO_SERVER} {address} (timed out{hint})"
         return RedisError(summary, "timeout" if connected else "unreachable", "no-response")
     if isinstance(error, ConnectionResetError | ConnectionAbortedError | BrokenPipeError):
         hint = "; if it requires TLS, use rediss://"
         if tls:  # With TLS 1.3, a reset can arrive before the alert that gives the reason.
             hint = f"; it might require a valid client certificate ({_CERTIFICATE_OPTIONS})"
-        hint = "" if met else hint
+        hint = "" if has_responded else hint
         return RedisError(f"{address} closed the connection", "closed", "closed", hint)
     if isinstance(error, OSError | UnicodeError):
         kind = kind_of_errno(error.errno or 0) if isinstance(error, OSError) else "unreachable"

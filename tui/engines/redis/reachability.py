@@ -92,7 +92,10 @@ class Reachability:
             return Diagnosis()
         latest: dict[str, NodesLine] = {}
         for line in (line for server in servers for line in server.lines):
-            if line.state is MemberState.ALIVE and line.heard >= latest.get(line.id, line).heard:
+            if (
+                line.state is MemberState.ALIVE
+                and line.last_pong_us >= latest.get(line.id, line).last_pong_us
+            ):
                 latest[line.id] = line
         is_translated = any(_is_polled_elsewhere(s.address, s.own_line) for s in servers)
         findings: list[Finding] = []
@@ -108,9 +111,9 @@ class Reachability:
             if endpoint.listed or endpoint.connected:
                 continue
             failed_at, heard_at = self._first_failures.get(endpoint, (now, 0))
-            heard_at = line.heard if now - failed_at < LATE_S else heard_at
+            heard_at = line.last_pong_us if now - failed_at < LATE_S else heard_at
             self._first_failures[endpoint] = failed_at, heard_at
-            is_running, is_refused = line.heard > heard_at, error.kind == "refused"
+            is_running, is_refused = line.last_pong_us > heard_at, error.kind == "refused"
             is_closed = is_refused and _is_closed_to_others(line, servers)
             if is_closed and is_running:
                 wrong_address[name] = line.id

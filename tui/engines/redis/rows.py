@@ -9,19 +9,19 @@ from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.snapshot import FollowedMaster, RingTable
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
-from tui.engines.redis.health.replicas import without_link
+from tui.engines.redis.health.replicas import is_link_down
 from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
     BACKLOG,
     NodesLine,
     RedisNames,
     ReplicationOffset,
+    build_ring_table,
     bus_queue_rows,
-    copies_of,
     database_stats,
     number,
+    replicated_partitions,
     replication_rows,
-    table_of,
 )
 from tui.engines.redis.slots import RedisNodeAnswers, ranges_of, slots_text
 from tui.view.format import counted
@@ -61,7 +61,7 @@ class RowBuilder:
         self._servers = {server.id: server for server in servers}
         self._views.clear()
         lines = [line for server in servers for line in server.lines]
-        self.names.take(lines)
+        self.names.assign(lines)
         self.last_masters.update((line.id, line.master) for line in lines if line.master)
         removed = (n for id_, n in self.names.by_id.items() if member_ids and id_ not in member_ids)
         self.removed = dict.fromkeys(removed, PolledState(MemberState.LEFT))
@@ -83,20 +83,24 @@ class RowBuilder:
         return PolledNode(
             name=name,
             opinions=states,
-            window=server.address,
+            polled_address=server.address,
             engine=f"{product} {info.get(f'{product}_version', '')}".strip(),
             started_at=server.started_at,
             ring=table,
-            filling=copies_of(table, name) if _lacks_data(server, own, unresponsive) else (),
+            syncing_partitions=replicated_partitions(table, name)
+            if _lacks_data(server, own, unresponsive)
+            else (),
             keys=keys,
             operations_per_s=server.rates.get("commands" if own.slots else "lookups", 0.0),
             extras=tuple(self._details(server, own)),
             resident_bytes=number(info.get("used_memory_rss", "")),
-            heard={names[line.id]: line.heard for line in server.lines if line.heard},
-            rule=FollowedMaster(
+            last_contact={
+                names[line.id]: line.last_pong_us for line in server.lines if line.last_pong_us
+            },
+            leadership=FollowedMaster(
                 names.get(own.master or own.id, NOBODY), own.epoch, leads=bool(own.slots)
             ),
-            reports={names[id_]: count for id_, count in reports if count and id_ in names},
+            confirmations={names[id_]: count for id_, count in reports if count and id_ in names},
         )
 
     def _member_states(self, server: RedisServer) -> dict[NodeId, PolledState]:
@@ -119,7 +123,7 @@ class RowBuilder:
         if key not in self._tables:
             if len(self._tables) >= TABLES_MAX:
                 self._tables.clear()
-            self._tables[key] = table_of(server.lines, self.names.by_id, self.last_masters)
+            self._tables[key] = build_ring_table(server.lines, self.names.by_id, self.last_masters)
         return self._tables[key]
 
     def _details(self, server: RedisServer, own: NodesLine) -> list[tuple[str, str]]:
@@ -180,4 +184,4 @@ def _lacks_data(server: RedisServer, own: NodesLine, unresponsive: Collection[st
     if master is None or master.state is not MemberState.ALIVE or master.id in unresponsive:
         return server.syncing
     replies = RedisNodeAnswers(server.id, server.lines, server.info)
-    return server.syncing or without_link(replies) is True
+    return server.syncing or is_link_down(replies) is True

@@ -65,12 +65,12 @@ class SerfAgent:
         self,
         address: Address,
         key: str,
-        hear: Callable[[LoggedFact], None],
+        on_fact: Callable[[LoggedFact], None],
         on_change: Callable[[], None] = lambda: None,
     ) -> None:
         """Create a client for the Serf agent at `address`.
 
-        `hear` is called with each fact found in the agent's log. `on_change` is called when the log
+        `on_fact` is called with each fact found in the agent's log. `on_change` is called when the log
         shows a change in membership, and when the agent closes the connection.
         """
         self.address = address
@@ -83,7 +83,7 @@ class SerfAgent:
         self.hosts = frozenset((host_of(address),))
         """The agent's host name and the IP addresses that it resolves to."""
         self._key = key
-        self._on_fact = hear
+        self._on_fact = on_fact
         self._on_change = on_change
         self._writer: asyncio.StreamWriter | None = None
         self._read_task: asyncio.Task[None] | None = None
@@ -198,7 +198,7 @@ class SerfAgent:
         self._seq += 1
         future: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self._pending[self._seq] = future
-        self._protocol.expect(self._seq, answered=has_body, streams=command == "monitor")
+        self._protocol.expect(self._seq, has_body=has_body, streams=command == "monitor")
         packed = encode({"Command": command, "Seq": self._seq})
         writer.write(packed + (encode(body) if body is not None else b""))
         try:

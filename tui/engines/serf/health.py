@@ -175,7 +175,7 @@ def find_unjoined_agents(
         verb = "reports" if len(largest) == 1 else "report"
         unaware = f"still {verb} {pronoun} as dead" if known else f"do not know {pronoun}"
         impact = f"{joined(part)} {status}, but {joined(largest)} {unaware}"
-        cause, step = "", f"serf join -rpc-addr={rows[part[0]].window} {join_address}"
+        cause, step = "", f"serf join -rpc-addr={rows[part[0]].polled_address} {join_address}"
         subcode = "not-rejoined" if known else "never-joined"
         # The two groups can't decode each other's messages.
         if (part[0] in encrypted) != (largest[0] in encrypted):
@@ -240,7 +240,7 @@ def _match_agents_to_members(
     """
     names = {agent.address: agent.name for agent in failed_agents if agent.name}
     port_offsets = {
-        port_of(row.window) - port_of(row.opinions[row.name].address)
+        port_of(row.polled_address) - port_of(row.opinions[row.name].address)
         for row in rows.values()
         if row.name in row.opinions and row.opinions[row.name].address
     }

@@ -163,14 +163,14 @@ class SerfProtocol:
         self._streams: set[int] = set()
         self._header: SerfHeader | None = None
 
-    def expect(self, seq: int, *, answered: bool, streams: bool = False) -> None:
+    def expect(self, seq: int, *, has_body: bool, streams: bool = False) -> None:
         """Register a request that has been sent.
 
-        `answered` is true if the response has a body after its header. `streams` is true if further
+        `has_body` is true if the response has a body after its header. `streams` is true if further
         messages with bodies follow under the same sequence number.
         """
         assert len(self._pending) < WAITING_MAX
-        self._pending[seq] = answered
+        self._pending[seq] = has_body
         if streams:
             self._streams.add(seq)
 
@@ -207,22 +207,22 @@ class SerfProtocol:
         return None
 
 
-def decode_strings(thing: object, depth: int = 0) -> object:
+def decode_strings(decoded: object, depth: int = 0) -> object:
     """Recursively decode byte strings as UTF-8, except for binary `Addr` values.
 
     Raises SerfProtocolError if the data is nested too deeply.
     """
     if depth > DEPTH_MAX:
         raise SerfProtocolError
-    if isinstance(thing, dict):
-        mapping = cast("dict[object, object]", thing)
+    if isinstance(decoded, dict):
+        mapping = cast("dict[object, object]", decoded)
         return {
             decode_strings(key): value if key == b"Addr" else decode_strings(value, depth + 1)
             for key, value in mapping.items()
         }
-    if isinstance(thing, list):
-        return [decode_strings(item, depth + 1) for item in cast("list[object]", thing)]
-    return thing.decode("utf-8", "replace") if isinstance(thing, bytes) else thing
+    if isinstance(decoded, list):
+        return [decode_strings(item, depth + 1) for item in cast("list[object]", decoded)]
+    return decoded.decode("utf-8", "replace") if isinstance(decoded, bytes) else decoded
 
 
 def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
@@ -246,7 +246,7 @@ def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
 
 
 def build_polled_node(
-    members: list[SerfMember], stats: SerfStats, window: Address
+    members: list[SerfMember], stats: SerfStats, address: Address
 ) -> PolledNode | None:
     """Build a `PolledNode` from an agent's members and statistics, or return None if the agent
     doesn't report its name.
@@ -268,7 +268,7 @@ def build_polled_node(
     return PolledNode(
         name=printable_name(agent_name),
         opinions=opinions,
-        window=window,
+        polled_address=address,
         engine="serf",
         health=health,
         extras=extras,

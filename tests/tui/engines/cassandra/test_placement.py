@@ -10,7 +10,12 @@ from uuid import UUID
 import pytest
 
 from cluster.membership.members import NodeId
-from tui.engines.cassandra.placement import TokenOwner, lacking, parse_factors, place
+from tui.engines.cassandra.placement import (
+    TokenOwner,
+    parse_factors,
+    place,
+    under_replicated_ranges,
+)
 from tui.view.murmur3 import cassandra_position, token
 from tui.view.ring_ranges import owners_of
 
@@ -74,7 +79,7 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
 
 def test_range_of_one_token_is_not_overlooked() -> None:
     layout = place((owner("a", "dc", "r", 0), owner("b", "dc", "r", 1)), (("dc", 1),))
-    assert lacking(layout, {NodeId("a")}, 1) == ({"b"}, 2.0**-64)
+    assert under_replicated_ranges(layout, {NodeId("a")}, 1) == ({"b"}, 2.0**-64)
 
 
 def test_unknown_strategies_have_no_factors() -> None:

@@ -25,7 +25,7 @@ class Inspector:
     async def poll(self) -> Observation:
         poll = await self.adapter.look(500_000)
         self._view = fold(self._view, self._differ.diff(poll))
-        steps = [finding.next_step for finding in poll.troubles if finding.next_step]
+        steps = [finding.next_step for finding in poll.findings if finding.next_step]
         assert len(steps) <= 1, steps
         return Observation(status(self._view, poll.at), self._view, poll, self.adapter.failure)
 
@@ -66,7 +66,7 @@ class Inspector:
 
 
 def next_step(seen: Observation) -> str:
-    return next((finding.next_step for finding in seen.poll.troubles if finding.next_step), "")
+    return next((finding.next_step for finding in seen.poll.findings if finding.next_step), "")
 
 
 def stages(seen: Observation, node: str) -> dict[str, str]:

@@ -106,7 +106,7 @@ async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() 
             NodeId(OTHER): MemberState.DEAD,
             NodeId(str(stored)): MemberState.DEAD,
         }
-        (notice,) = [each for each in look.troubles if not each.alarm]
+        (notice,) = [each for each in look.findings if not each.alarm]
         assert notice.code == "was-connected"
         assert shell in notice.impact
 

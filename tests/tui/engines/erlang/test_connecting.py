@@ -91,7 +91,7 @@ def test_port_mappers_of_different_machines_are_kept_apart():
 async def test_node_that_is_listed_under_two_hosts_is_counted_once():
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, "n1@localhost", NAME) as adapter:
         poll = await until(adapter, lambda poll: bool(poll.rows))
-    assert (list(poll.rows), poll.silent, poll.troubles) == ([NAME], {}, ())
+    assert (list(poll.rows), poll.silent, poll.findings) == ([NAME], {}, ())
 
 
 @pytest.mark.real

@@ -135,9 +135,9 @@ async def test_stuck_locks_are_reported_and_the_suggested_call_shows_the_holder(
         node = await cluster.node(NAME)
         await node.does(", ".join(hold.format(name) for name in ("global", "job", "job", "job")))
         async with opened(cluster.address(NAME)) as adapter:
-            poll = await until(adapter, lambda poll: len(poll.troubles) == 2)
+            poll = await until(adapter, lambda poll: len(poll.findings) == 2)
 
-        for finding in poll.troubles:
+        for finding in poll.findings:
             command = finding.next_step.partition("run ")[2].removesuffix(" there")
             assert "{timer,sleep,1," in await node.does(command)
 

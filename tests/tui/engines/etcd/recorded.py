@@ -22,7 +22,7 @@ from tests.tui.engines.scenario import Observation, reschedule
 from tui.cli.text.status_report import Status, status
 from tui.engines.etcd import adapter as etcd
 from tui.engines.etcd import client as etcd_member
-from tui.engines.etcd.replies import is_read
+from tui.engines.etcd.replies import is_wanted_metric
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import ClusterView
@@ -161,7 +161,7 @@ def record(ports: list[str]) -> Answers:
             # A member that waits for a quorum accepts connections, but doesn't respond.
             except OSError:
                 continue
-            kept = [line for line in said.splitlines() if is_read(line)]
+            kept = [line for line in said.splitlines() if is_wanted_metric(line)]
             found[port][path] = "\n".join(kept) if body is None else said
     return found
 

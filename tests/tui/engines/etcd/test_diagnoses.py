@@ -96,7 +96,7 @@ async def test_every_alarm_is_reported(
 async def test_disk_that_became_slow_is_measured_and_recovers(cluster: Recorded) -> None:
     set_syncs(cluster, AT_N2, 9_000, 20)
     first = await observe(cluster)
-    assert (first.status.fine, first.poll.measures, first.poll.unsettled) == (True, True, True)
+    assert (first.status.fine, first.poll.measuring, first.poll.unsettled) == (True, True, True)
     set_syncs(cluster, AT_N2, 9_000, 23)
     (await observe(cluster, 1)).expect("answers-slow/slow-disk", "n2", "0.4")
     set_syncs(cluster, AT_N2, 9_010, 24)

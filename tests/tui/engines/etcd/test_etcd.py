@@ -248,7 +248,7 @@ async def test_single_slow_read_does_not_count_as_sustained(
     class Slow(etcd_member.EtcdSession):
         took_s = 0.0
 
-        async def request(self, at: Address, path: str, body: bytes | None = None) -> bytes:
+        async def request(self, address: Address, path: str, body: bytes | None = None) -> bytes:
             nonlocal now
             now += round(self.took_s * 1e6)
             return b"{}"

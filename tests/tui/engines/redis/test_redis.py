@@ -83,10 +83,10 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
             record.stage(stage).ended for stage in ("silent", "suspected", "dead", "promoted")
         ]
         assert moments == sorted(moments)
-        heir = record.stage("promoted").witness
-        assert heir in {f"r{port}" for port in six.ports[3:]}
-        assert six.say(int(heir[1:]), "ROLE").startswith("master")
-        assert watcher.reports("copies-missing/promoted", heir, name)
+        successor = record.stage("promoted").witness
+        assert successor in {f"r{port}" for port in six.ports[3:]}
+        assert six.say(int(successor[1:]), "ROLE").startswith("master")
+        assert watcher.reports("copies-missing/promoted", successor, name)
         judged = agreement(watcher.view, now())
         assert partitions_by_replica_count(watcher.view.nodes, judged, now())[0] == 0, (
             "all slots are covered again"
@@ -94,7 +94,7 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         six.start(dead)
         await watcher.until("the end", lambda: bool(watcher.record(name).ended))
         assert verdict(watcher.view, now()).text.startswith(f"{name} ")
-        assert watcher.view.nodes[NodeId(name)].rule.master == heir
+        assert watcher.view.nodes[NodeId(name)].rule.master == successor
 
 
 @pytest.mark.slow

@@ -159,7 +159,7 @@ def test_server_outside_a_cluster_is_identified(
 def test_tls_alert_asks_for_a_client_certificate(reason: str, subcode: str) -> None:
     alert = ssl.SSLError()
     alert.reason = reason
-    error = classify_error(AT, alert, tls=True, met=False)
+    error = classify_error(AT, alert, tls=True, has_responded=False)
     assert (error.subcode, "ssl_certfile" in error.detail) == (subcode, True)
 
 

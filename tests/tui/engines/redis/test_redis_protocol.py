@@ -212,7 +212,7 @@ async def test_login_refusal_is_classified_by_subcode(refusal: str, subcode: str
     ],
 )
 def test_socket_error_decides_the_kind(cause: OSError, kind: str, subcode: str) -> None:
-    error = classify_error(Address("h:1"), cause, tls=True, met=False)
+    error = classify_error(Address("h:1"), cause, tls=True, has_responded=False)
     assert (error.kind, error.subcode) == (kind, subcode)
 
 
@@ -424,7 +424,7 @@ async def test_hung_member_is_reported_as_a_timeout() -> None:
             assert monotonic() < deadline
         await adapter.close()
     assert poll.failures == {f"r{stuck.port}": "timeout"}
-    assert "out-of-reach" not in [finding.code for finding in poll.troubles]
+    assert "out-of-reach" not in [finding.code for finding in poll.findings]
 
 
 @pytest.mark.parametrize("size", [1, 2, 7, 1_000])

@@ -12,11 +12,11 @@ from tui.engines.redis.replies import (
     SLOTS,
     NodesLine,
     RedisNames,
+    build_ring_table,
     calls,
     number,
     parse_cluster_nodes,
     parse_info,
-    table_of,
 )
 
 A, B, C, D = ("a" * 40, "b" * 40, "c" * 40, "d" * 40)
@@ -43,7 +43,7 @@ def test_cluster_nodes_of_redis_6_is_parsed() -> None:
     assert (own.id, own.host, own.port, own.slots) == (A, "10.0.0.1", 6379, ((0, 5460),))
     assert "myself" in own.flags
     assert (second.state, third.state) == (MemberState.ALIVE, MemberState.SUSPECT)
-    assert third.heard == 1795389317100_000
+    assert third.last_pong_us == 1795389317100_000
     assert (copy.master, copy.epoch, copy.slots) == (B, 2, ())
 
 
@@ -95,8 +95,8 @@ WORDS = st.one_of(
 def test_malformed_node_lines_still_produce_a_table(rows: list[list[str]]) -> None:
     known = parse_cluster_nodes("\n".join(" ".join(row) for row in rows))
     names = RedisNames()
-    names.take(known)
-    table = table_of(known, names.by_id)
+    names.assign(known)
+    table = build_ring_table(known, names.by_id)
     assert len(table.owners) == PARTITIONS
     assert len(set(names.by_id.values())) == len(names.by_id), "no two share a name"
 
@@ -132,7 +132,7 @@ def line(id_: str, host: str, port: int, *slots: tuple[int, int], master: str = 
 
 def named(*known: NodesLine) -> dict[str, NodeId]:
     names = RedisNames()
-    names.take(known)
+    names.assign(known)
     return names.by_id
 
 
@@ -154,8 +154,8 @@ def test_nodes_that_share_hosts_are_named_by_host_and_port() -> None:
 
 def test_names_are_stable_and_unique() -> None:
     names = RedisNames()
-    names.take([line(A, "h", 1), line(B, "h", 2)])
-    names.take([line(A, "h", 9), line(C, "h", 1), line(D, "", 0)])
+    names.assign([line(A, "h", 1), line(B, "h", 2)])
+    names.assign([line(A, "h", 9), line(C, "h", 1), line(D, "", 0)])
     assert names.by_id == {A: "r1", B: "r2", C: "h-1", D: D[:8]}
 
 
@@ -166,7 +166,7 @@ def test_partition_belongs_to_the_master_of_most_of_its_slots() -> None:
         line(C, "h", 3, master=A),
         line(D, "h", 4, master=B),
     ]
-    table = table_of(known, named(*known))
+    table = build_ring_table(known, named(*known))
     assert (table.slots, table.partitions, table.replicas, table.led) == (SLOTS, 256, 2, True)
     first = [table.members[owners[0]] for owners in table.owners]
     # r1's 5,461 slots fill 85 partitions and 21 slots of the next. r2 has its other 43 slots.
@@ -179,14 +179,14 @@ def test_partition_belongs_to_the_master_of_most_of_its_slots() -> None:
 
 def test_partition_with_an_unassigned_slot_has_no_owner() -> None:
     known = [line(A, "h", 1, (0, 99), (101, 16383))]
-    table = table_of(known, named(*known))
+    table = build_ring_table(known, named(*known))
     assert [place for place, owners in enumerate(table.owners) if not owners] == [1]
 
 
 def test_table_digest_differs_if_one_slot_differs() -> None:
     one = [line(A, "h", 1, (0, 5460)), line(B, "h", 2, (5461, 16383))]
     other = [line(A, "h", 1, (0, 5461)), line(B, "h", 2, (5462, 16383))]
-    tables = [table_of(known, named(*known)) for known in (one, other, one[::-1])]
+    tables = [build_ring_table(known, named(*known)) for known in (one, other, one[::-1])]
     assert tables[0].owners == tables[1].owners
     assert tables[0].digest != tables[1].digest
     assert tables[0] == tables[2], "whatever the order of an answer"

@@ -75,7 +75,7 @@ async def test_messages_match_the_golden_file(section: str) -> None:
 
 @pytest.mark.parametrize(("error", "message"), ERRORS)
 def test_poll_errors(error: Exception, message: str) -> None:
-    assert classify_error(Address("h:1"), error, tls=False, met=False).detail == message
+    assert classify_error(Address("h:1"), error, tls=False, has_responded=False).detail == message
 
 
 @pytest.mark.parametrize(("section", "index", "widths", "shown", "hidden"), HOME_SCREENS)

@@ -64,10 +64,10 @@ WHOLE = header(HANDSHAKE) + header(MONITOR) + b"".join(
 
 def conversation() -> SerfProtocol:
     talk = SerfProtocol()
-    talk.expect(HANDSHAKE, answered=False)
+    talk.expect(HANDSHAKE, has_body=False)
     for seq in (MEMBERS, STATS, PLACE):
-        talk.expect(seq, answered=True)
-    talk.expect(MONITOR, answered=False, streams=True)
+        talk.expect(seq, has_body=True)
+    talk.expect(MONITOR, has_body=False, streams=True)
     return talk
 
 

@@ -43,7 +43,9 @@ class Watch:
             self.at += 250_000
             rows = {
                 name: PolledNode(
-                    name, self._held(name, lost), filling=filling if name == heard[0] else ()
+                    name,
+                    self._held(name, lost),
+                    syncing_partitions=filling if name == heard[0] else (),
                 )
                 for name in heard
             }

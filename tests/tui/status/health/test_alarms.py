@@ -38,9 +38,9 @@ def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     assert all(name in describe(alarm) for name in names)
     why = "; ".join(f"start r{number}.example.org with its data" for number in range(100))
     look = sanitized(
-        Poll(0, 0, {}, troubles=(Finding("queries-refused", "Every query is refused", why),))
+        Poll(0, 0, {}, findings=(Finding("queries-refused", "Every query is refused", why),))
     )
-    (alarm, *_) = alarms(replace(view, troubles=look.troubles), QUIET)
+    (alarm, *_) = alarms(replace(view, troubles=look.findings), QUIET)
     assert describe(alarm) == f"Every query is refused: {why}"
 
 

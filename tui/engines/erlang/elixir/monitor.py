@@ -127,9 +127,9 @@ class ApplicationMonitor:
         return replace(
             poll,
             rows={name: self._complete_row(row) for name, row in poll.rows.items()},
-            troubles=tuple(sorted((*poll.troubles, *findings), key=lambda entry: not entry.alarm)),
+            findings=tuple(sorted((*poll.findings, *findings), key=lambda entry: not entry.alarm)),
             unsettled=poll.unsettled or is_pending,
-            measures=poll.measures or is_pending,
+            measuring=poll.measuring or is_pending,
             named_processes=self._named_processes(),
             skipped_checks=(*poll.skipped_checks, *self._skipped_checks()),
         )

@@ -16,23 +16,23 @@ from tui.view.format import joined, size
 NEARLY_FULL: Final = 0.95
 
 
-def check_alarms(case: PollResult) -> Iterator[CandidateFinding]:
+def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report alarms, which stay active until an operator disarms them."""
-    raised = {alarm for member in case.answers.values() for alarm in member.status.alarms}
-    disarm = f"`{case.etcdctl} alarm disarm`"
+    raised = {alarm for member in poll.answers.values() for alarm in member.status.alarms}
+    disarm = f"`{poll.etcdctl} alarm disarm`"
     kinds = {alarm.kind for alarm in raised}
     for kind in sorted(kinds, key=lambda kind: (kind not in ("CORRUPT", "NOSPACE"), kind)):
-        ids = [a.member for a in raised if a.kind == kind and a.member in case.names]
-        names = case.named(ids)
+        ids = [a.member for a in raised if a.kind == kind and a.member in poll.names]
+        names = poll.names_of(ids)
         impact = f"All writes are rejected ({kind})"
         if kind == "NOSPACE":
-            subcode, cause, step = _space(case, ids or [*case.answers], disarm)
+            subcode, cause, step = _diagnose_no_space(poll, ids or [*poll.answers], disarm)
         elif kind == "CORRUPT" and names:
             subcode, cause = "corrupt", f"the data on {joined(names)} differs from its peers'"
             step = f"replace {joined(names)}, and then run {disarm}"
         elif kind == "CORRUPT":
             subcode, cause = "corrupt-unknown-member", "etcd found that the members' data differs"
-            step = f"find the damaged member with `{case.etcdctl} endpoint hashkv --cluster`"
+            step = f"find the damaged member with `{poll.etcdctl} endpoint hashkv --cluster`"
         else:
             impact = f"Writes might be rejected (alarm {kind})"
             subcode, cause = "alarm", f"raised by {joined(names)}" if names else ""
@@ -42,11 +42,11 @@ def check_alarms(case: PollResult) -> Iterator[CandidateFinding]:
         )
 
 
-def check_errors(case: PollResult) -> Iterator[CandidateFinding]:
+def check_errors(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report the errors in a member's status that no other check recognizes."""
-    for id_, member in case.answers.items():
+    for id_, member in poll.answers.items():
         if errors := member.status.other_errors:
-            name = case.names[id_]
+            name = poll.names[id_]
             finding = Finding(
                 "writes-refused", f"{name} reports an error", errors[0][:120], (name,),
                 next_step="check its log", subcode="status-error",
@@ -54,29 +54,35 @@ def check_errors(case: PollResult) -> Iterator[CandidateFinding]:
             yield CandidateFinding(finding)
 
 
-def _fullness(member: EtcdMember) -> float:
+def _quota_usage(member: EtcdMember) -> float:
     return member.status.db_size / member.quota if member.quota else 0.0
 
 
-def _space(case: PollResult, ids: Sequence[int], disarm: str) -> tuple[str, str, str]:
+def _diagnose_no_space(
+    poll: PollResult, ids: Sequence[int], disarm_command: str
+) -> tuple[str, str, str]:
     """Diagnose etcd's NOSPACE alarm, and return a reason code, the cause and the recommended
     action. The alarm stays active even after space is freed.
     """
     fullest = max(
-        (case.answers[id_] for id_ in ids if id_ in case.answers), key=_fullness, default=None
+        (poll.answers[id_] for id_ in ids if id_ in poll.answers), key=_quota_usage, default=None
     )
     if fullest is None or not fullest.quota:
-        return "full", "a database is full", f"compact, defragment, {disarm}"
-    name, usage = case.names[fullest.id], size(fullest.status.db_size)
-    if _fullness(fullest) < NEARLY_FULL:
+        return "full", "a database is full", f"compact, defragment, {disarm_command}"
+    name, usage = poll.names[fullest.id], size(fullest.status.db_size)
+    if _quota_usage(fullest) < NEARLY_FULL:
         return (
             "alarm-still-set",
             f"{name}'s database is below its quota again ({usage})",
-            f"run {disarm}",
+            f"run {disarm_command}",
         )
     remedy, step = _space_remedy(fullest)
     # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
-    step = f"{step}, {disarm}" if remedy == "defragment" else f"{step}; then run {disarm}"
+    step = (
+        f"{step}, {disarm_command}"
+        if remedy == "defragment"
+        else f"{step}; then run {disarm_command}"
+    )
     return f"full-{remedy}", f"{name}'s database is full ({usage})", step
 
 
@@ -91,11 +97,11 @@ def _space_remedy(member: EtcdMember) -> tuple[str, str]:
     return "compact", "compact, defragment, or raise --quota-backend-bytes"
 
 
-def check_quota(case: PollResult) -> Iterator[CandidateFinding]:
+def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a database that is close to its quota."""
-    fullest = max(case.answers.values(), key=_fullness)
-    if _fullness(fullest) >= NEARLY_FULL and not fullest.status.alarms:
-        name, status = case.names[fullest.id], fullest.status
+    fullest = max(poll.answers.values(), key=_quota_usage)
+    if _quota_usage(fullest) >= NEARLY_FULL and not fullest.status.alarms:
+        name, status = poll.names[fullest.id], fullest.status
         usage = f"{name} stores {size(status.db_size)} of {size(fullest.quota)}"
         level = "nearly-full"
         impact = "Writes will soon be rejected"

@@ -27,39 +27,39 @@ BANDS_S: Final = (5, 2, 1, SLOW_S)
 REFUSED_ALL: Final = "All writes and linearizable reads fail"
 
 
-def check_quorum(case: PollResult) -> Iterator[CandidateFinding]:
+def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report that the cluster has lost its quorum or has no leader."""
-    names = tuple(case.named(case.away))
-    down = case.named(case.away.intersection(case.voters))
-    if finding := lost_quorum_finding(REFUSED_ALL, len(case.voters), down):
-        step, must_start = case.to_start()
+    names = tuple(poll.names_of(poll.down))
+    down = poll.names_of(poll.down.intersection(poll.voters))
+    if finding := lost_quorum_finding(REFUSED_ALL, len(poll.voters), down):
+        step, must_start = poll.quorum_advice()
         finding = replace(
-            finding, cause=finding.cause if step else f"{finding.cause}; {case.gone}", nodes=names,
-            must_start=must_start, next_step=step, short_step=case.to_start(with_addresses=False)[0],
+            finding, cause=finding.cause if step else f"{finding.cause}; {poll.outage_text}", nodes=names,
+            must_start=must_start, next_step=step, short_step=poll.quorum_advice(with_addresses=False)[0],
         )  # fmt: skip
         yield CandidateFinding(finding)
-    elif not case.leader:
-        short = case.gone or "all members are up"
+    elif not poll.leader:
+        short = poll.outage_text or "all members are up"
         cause = f"{short}, and no leader has been elected yet"
         finding = Finding(
             "queries-refused", REFUSED_ALL, cause, names, short_cause=short, subcode="no-leader"
         )
-        yield CandidateFinding(finding, ELECTION_US, passes=True)
+        yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
-def check_links(case: PollResult) -> Iterator[CandidateFinding]:
+def check_links(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that respond but that their peers can't connect to.
 
     Replication continues over the member's outgoing connections, but a snapshot needs a new
     incoming connection.
     """
-    responding = case.answers.keys() - case.cut
+    responding = poll.answers.keys() - poll.partitioned
     for id_ in responding:
-        lost = [other for other in responding - {id_} if case.connects(other, id_) is False]
-        near = [other for other in lost if case.linked(id_, other)]
-        name = case.names[id_]
+        lost = [other for other in responding - {id_} if poll.connects(other, id_) is False]
+        near = [other for other in lost if poll.linked(id_, other)]
+        name = poll.names[id_]
         if near:
-            impact = f"{joined(case.named(near))} cannot connect to {name}"
+            impact = f"{joined(poll.names_of(near))} cannot connect to {name}"
             check = f"check {name}'s --listen-peer-urls and firewalls"
             finding = Finding(
                 "links-missing", impact, "", (name,),
@@ -69,7 +69,7 @@ def check_links(case: PollResult) -> Iterator[CandidateFinding]:
             yield CandidateFinding(finding, SETTLES_US)
         for other in lost:
             if other not in near and id_ < other:
-                names = tuple(case.named((id_, other)))
+                names = tuple(poll.names_of((id_, other)))
                 finding = Finding(
                     "links-missing", f"{joined(names)} are not connected", "", names,
                     next_step="check the firewalls between them", subcode="no-link",
@@ -77,20 +77,20 @@ def check_links(case: PollResult) -> Iterator[CandidateFinding]:
                 yield CandidateFinding(finding, SETTLES_US)
 
 
-def check_hung(case: PollResult) -> Iterator[CandidateFinding]:
+def check_hung(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report hung members. All requests hang if the leader or too many members are affected."""
-    if not case.hung:
+    if not poll.hung:
         return
-    names = case.named(case.hung)
-    left = set(case.voters) - case.away - case.hung
+    names = poll.names_of(poll.hung)
+    left = set(poll.voters) - poll.down - poll.hung
     one = len(names) == 1
     cause = (
         f"{joined(names)} {'accepts' if one else 'accept'} connections but "
         f"{'does' if one else 'do'} not respond"
     )
     step = f"resume {'it' if one else 'them'} with kill -CONT"
-    if len(left) >= case.majority and case.leader not in case.hung:
-        rest = case.named(case.answers)
+    if len(left) >= poll.majority and poll.leader not in poll.hung:
+        rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
         short = f"{'it is' if one else 'they are'} paused or hung"
         cause = f"{short}; {joined(rest)} still {'responds' if len(rest) == 1 else 'respond'}"
@@ -105,14 +105,14 @@ def check_hung(case: PollResult) -> Iterator[CandidateFinding]:
             short_cause=short,
             subcode="member-hung",
         )
-        yield CandidateFinding(finding, SETTLES_US, passes=True)
+        yield CandidateFinding(finding, SETTLES_US, report_at_once=True)
     # Otherwise, `check_quorum` reports the outage.
-    elif len(set(case.voters) - case.away) >= case.majority:
+    elif len(set(poll.voters) - poll.down) >= poll.majority:
         impact = "All writes and linearizable reads hang"
         finding = Finding(
             "queries-refused", impact, cause, tuple(names), next_step=step, subcode="majority-hung"
         )
-        if len(left) >= case.majority:
+        if len(left) >= poll.majority:
             short = f"the leader {joined(names)} is paused or hung"
             finding = replace(
                 finding,
@@ -122,41 +122,41 @@ def check_hung(case: PollResult) -> Iterator[CandidateFinding]:
                 next_step="",
                 subcode="leader-hung",
             )
-        yield CandidateFinding(finding, ELECTION_US, passes=True)
+        yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
-def check_latency(case: PollResult) -> Iterator[CandidateFinding]:
+def check_latency(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members on which linearizable reads are slow although there is a quorum."""
-    slowness = {id_: m.slowness(case.at) for id_, m in case.answers.items() if m.status.leader}
+    slowness = {id_: m.slowness(poll.at) for id_, m in poll.answers.items() if m.status.leader}
     slow = {id_: longest for id_, (lasts, longest) in slowness.items() if lasts}
-    if not case.leader or not slow:
+    if not poll.leader or not slow:
         return
-    names = tuple(case.named(slow))
+    names = tuple(poll.names_of(slow))
     over = next((band for band in BANDS_S if max(slow.values()) >= band * 1e6), SLOW_S)
-    where = f" on {joined(names)}" if len(slow) < len(case.answers) else ""
+    where = f" on {joined(names)}" if len(slow) < len(poll.answers) else ""
     impact = f"Writes and linearizable reads are slow{where}"
     short = f"they take over {over:g} s"
     cause = f"{short} because of slow hosts, disks or network"
     lasts = max(lasts for lasts, _ in slowness.values())
     finding = Finding(
-        "answers-slow", impact, cause, names, since=case.at - lasts,
+        "answers-slow", impact, cause, names, since=poll.at - lasts,
         next_step="check their load", short_cause=short, subcode="slow-reads",
     )  # fmt: skip
     yield CandidateFinding(finding, 0 if lasts >= SLOW_US else NEVER_US)
 
 
-def check_disks(case: PollResult) -> Iterator[CandidateFinding]:
+def check_disks(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members with slow disks. Reads can stay fast, because they don't wait for the disk."""
     slow = {
         id_: latency_us
-        for id_, member in case.answers.items()
+        for id_, member in poll.answers.items()
         if (latency_us := next((disk.slow_us for disk in member.disks if disk.slow_us), 0))
     }
     if not slow:
         return
-    names = tuple(case.named(slow))
-    fast_voters = set(case.voters) - case.away - slow.keys()
-    affects_all = case.leader in slow or len(fast_voters) < case.majority
+    names = tuple(poll.names_of(slow))
+    fast_voters = set(poll.voters) - poll.down - slow.keys()
+    affects_all = poll.leader in slow or len(fast_voters) < poll.majority
     impact = "Writes are slow" if affects_all else f"Writes through {join_with_or(names)} are slow"
     short = f"{joined(names)} {'has a slow disk' if len(names) == 1 else 'have slow disks'}"
     rounded_us = int(float(f"{max(slow.values()):.1g}"))
@@ -167,12 +167,12 @@ def check_disks(case: PollResult) -> Iterator[CandidateFinding]:
     yield CandidateFinding(finding)
 
 
-def check_blocked(case: PollResult) -> Iterator[CandidateFinding]:
+def check_blocked(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members on which authenticated requests time out.
 
     A member accepts a token only after it has applied the log entry that created the token.
     """
-    if names := tuple(case.named(case.blocked)):
+    if names := tuple(poll.names_of(poll.blocked)):
         finding = Finding(
             "queries-refused", f"Authenticated requests to {joined(names)} time out",
             "the log is applied too slowly there", names,
@@ -181,14 +181,14 @@ def check_blocked(case: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
-def check_cut_off(case: PollResult) -> Iterator[CandidateFinding]:
+def check_cut_off(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that respond but can't reach the leader that their peers follow."""
-    for id_, member in case.answers.items():
-        if case.leader and not member.status.leader:
-            name = case.names[id_]
+    for id_, member in poll.answers.items():
+        if poll.leader and not member.status.leader:
+            name = poll.names[id_]
             impact = f"{name} rejects all writes and linearizable reads"
             short = "it cannot reach a quorum"
-            cause = f"{short}, and the other members follow {case.names[case.leader]}"
+            cause = f"{short}, and the other members follow {poll.names[poll.leader]}"
             finding = Finding(
                 "queries-refused", impact, cause, (name,), short_cause=short, subcode="cut-off"
             )

@@ -65,107 +65,107 @@ class EtcdHealthChecker:
         self._committed: deque[tuple[int, int]] = deque(maxlen=64)
         """Recent (time, commit index) pairs of the leader."""
 
-    def check(self, case: PollResult) -> tuple[tuple[Finding, ...], bool]:
+    def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], bool]:
         """Run the health checks on one poll, and return the problems found and a flag. The flag is
         true if another problem is still too recent to report.
         """
-        self._track_leader(case)
+        self._track_leader(poll)
         checks = (
             check_quorum, check_hung, check_alarms, check_errors, check_cluster_ids,
             check_mismatched, check_cut_off, check_blocked, check_disks, check_latency,
             self._check_lag, self._check_tolerance, check_links, check_missing, check_quota,
             _check_versions, check_learners,
         )  # fmt: skip
-        candidates = [item for check in checks for item in check(case)]
-        findings, unsettled = self._lasting.update(candidates, case.at)
+        candidates = [item for check in checks for item in check(poll)]
+        findings, unsettled = self._lasting.update(candidates, poll.at)
         findings = mark_clients_served(
-            findings, [item for item in candidates if item.lasts_us < NEVER_US], RISKS
+            findings, [item for item in candidates if item.min_duration_us < NEVER_US], RISKS
         )
-        change = self._recent_change(case.at)
+        change = self._recent_change(poll.at)
         if change is not None and not any(item.subcode == "leader-replaced" for item in findings):
             findings = (*findings, change)
         return findings, unsettled
 
-    def _track_leader(self, case: PollResult) -> None:
+    def _track_leader(self, poll: PollResult) -> None:
         """Track the leader, and record each leader change with the time that it took."""
-        leader = case.leader
+        leader = poll.leader
         if not leader:
             return
-        term = max(member.status.raft_term for member in case.answers.values())
+        term = max(member.status.raft_term for member in poll.answers.values())
         old, old_term, seen = self._last_leader
         if old and (old, old_term) != (leader, term):
-            name = case.names[leader]
-            without = f"after at most {duration(case.at - seen)} without one"
+            name = poll.names[leader]
+            without = f"after at most {duration(poll.at - seen)} without one"
             impact = f"{name} is leader{' again' if old == leader else ''}, {without}"
             self._change = Finding(
                 "leader-changed",
                 impact,
                 "",
                 (name,),
-                case.at,
+                poll.at,
                 alarm=False,
                 subcode="reelected" if old == leader else "new-leader",
             )
-        own = case.answers.get(leader)
-        last = seen if (old, leader in case.hung) == (leader, True) else case.at
+        own = poll.answers.get(leader)
+        last = seen if (old, leader in poll.hung) == (leader, True) else poll.at
         self._last_leader = leader, term, own.responded_at if own is not None else last
         if own is not None:
-            self._committed.append((case.at, own.status.raft_index))
+            self._committed.append((poll.at, own.status.raft_index))
 
     def _recent_change(self, at: int) -> Finding | None:
         """Return the last leader change, if it is recent."""
         change = self._change
         return change if change is not None and at - change.since < NEWS_US else None
 
-    def _check_tolerance(self, case: PollResult) -> Iterator[CandidateFinding]:
+    def _check_tolerance(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Report that the cluster serves clients but wouldn't survive another failure."""
-        needed, available = case.needed(), set(case.voters) - case.away - case.cut
-        if not case.leader or not needed:
+        needed, available = poll.critical_voters(), set(poll.voters) - poll.down - poll.partitioned
+        if not poll.leader or not needed:
             return
-        gone = set(case.voters) - available
-        lasts = ELECTION_US if case.cut else 0
+        gone = set(poll.voters) - available
+        lasts = ELECTION_US if poll.partitioned else 0
         if len(needed) < len(available):
-            names = case.named(needed)
+            names = poll.names_of(needed)
             impact = f"A failure of {join_with_or(names)} would stop all writes"
             cause = "too few of the other members are connected to each other"
             finding = Finding("no-spare", impact, cause, tuple(names), subcode="depends-on-member")
             yield CandidateFinding(finding, SETTLES_US)
         elif gone:
             impact = "One more failure would stop all writes"
-            names = tuple(case.named(case.away | case.cut))
-            finding = Finding("no-spare", impact, case.gone, names, subcode="member-down")
-            if case.away <= case.hung and not case.cut:  # `check_hung` reports the cause.
+            names = tuple(poll.names_of(poll.down | poll.partitioned))
+            finding = Finding("no-spare", impact, poll.outage_text, names, subcode="member-down")
+            if poll.down <= poll.hung and not poll.partitioned:  # `check_hung` reports the cause.
                 finding = replace(finding, cause="", subcode="member-hung")
-            elif change := self._recent_change(case.at):
-                cause = f"{case.gone}; {change.impact}"
+            elif change := self._recent_change(poll.at):
+                cause = f"{poll.outage_text}; {change.impact}"
                 finding = replace(
-                    finding, cause=cause, short_cause=case.gone, subcode="leader-replaced"
+                    finding, cause=cause, short_cause=poll.outage_text, subcode="leader-replaced"
                 )
             yield CandidateFinding(finding, lasts)
-        elif len(case.voters) == PAIR and not case.hung:
+        elif len(poll.voters) == PAIR and not poll.hung:
             finding = Finding(
                 "no-spare", "One failure would stop all writes", f"there are only {PAIR} members",
                 alarm=False, next_step="add a third member", subcode="two-members",
             )  # fmt: skip
             yield CandidateFinding(finding)
 
-    def _check_lag(self, case: PollResult) -> Iterator[CandidateFinding]:
+    def _check_lag(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Report members that lag behind in applying the Raft log.
 
         Each member is compared with an earlier commit index, because the current index changes too
         fast.
         """
-        before = [index for at, index in self._committed if at <= case.at - LATE_US]
+        before = [index for at, index in self._committed if at <= poll.at - LATE_US]
         applied = {
             id_: member.status.raft_applied_index
-            for id_, member in case.answers.items()
+            for id_, member in poll.answers.items()
             if member.status.leader
         }
         late = [id_ for id_, index in applied.items() if before and index < before[-1]]
-        if late and case.leader in applied:
+        if late and poll.leader in applied:
             names, shortfall = (
-                case.named(late),
-                applied[case.leader] - min(applied[id_] for id_ in late),
+                poll.names_of(late),
+                applied[poll.leader] - min(applied[id_] for id_ in late),
             )
             impact = f"{joined(names)} {'is' if len(late) == 1 else 'are'} {shortfall:,} entr{'y' if shortfall == 1 else 'ies'} behind"
             cause = f"entries committed {duration(LATE_US)} ago are not applied there yet"
@@ -173,6 +173,6 @@ class EtcdHealthChecker:
             yield CandidateFinding(finding, SETTLES_US)
 
 
-def _check_versions(case: PollResult) -> Iterator[CandidateFinding]:
+def _check_versions(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that run different versions."""
-    return check_versions({case.names[id_]: m.status.version for id_, m in case.answers.items()})
+    return check_versions({poll.names[id_]: m.status.version for id_, m in poll.answers.items()})

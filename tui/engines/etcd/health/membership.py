@@ -17,11 +17,11 @@ from tui.engines.findings import (
 from tui.view.format import joined
 
 
-def check_mismatched(case: PollResult) -> Iterator[CandidateFinding]:
+def check_mismatched(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that their peers reject because the members were started as part of a new
     cluster.
     """
-    for name in case.named(case.mismatched):
+    for name in poll.names_of(poll.mismatched):
         finding = Finding(
             "member-away", f"{name} cannot join the cluster", "it has a different cluster ID", (name,),
             next_step="remove it, add it again, and start it empty with --initial-cluster-state existing",
@@ -30,22 +30,22 @@ def check_mismatched(case: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
-def check_cluster_ids(case: PollResult) -> Iterator[CandidateFinding]:
+def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that belong to a different cluster. Clients then get different data from
     different members.
 
     This happens if one member is restored from a snapshot or started with `--force-new-cluster`
     while its peers keep running.
     """
-    here = [m for m in case.answers.values() if case.leader in {item.id for item in m.members}]
-    own = [m for m in case.answers.values() if case.leader and m.status.leader and m.members]
-    outsiders = [*case.foreign, *(m for m in own if m not in here)]
+    here = [m for m in poll.answers.values() if poll.leader in {item.id for item in m.members}]
+    own = [m for m in poll.answers.values() if poll.leader and m.status.leader and m.members]
+    outsiders = [*poll.foreign, *(m for m in own if m not in here)]
     names = {m: _own_name(m) for m in (*here, *outsiders)}
     if len({*names.values()}) < len(names):
         names = {m: NodeId(m.address) for m in names}
     led = sorted(names[m] for m in outsiders if m.status.leader)
     idle = sorted(names[m] for m in outsiders if not m.status.leader)
-    rest = sorted(names[m] for m in here) or case.named(case.answers)
+    rest = sorted(names[m] for m in here) or poll.names_of(poll.answers)
     if led and here:
         has = "has" if len(led) == 1 else "have"
         impact = f"{joined(led)} {has} different data from {joined(rest)} (two clusters)"
@@ -54,7 +54,7 @@ def check_cluster_ids(case: PollResult) -> Iterator[CandidateFinding]:
             next_step="keep one cluster, and add the other cluster's members to it", subcode="two-clusters",
         )  # fmt: skip
         # Some members might not know a newly added member yet.
-        yield CandidateFinding(finding, 0 if case.foreign else ELECTION_US)
+        yield CandidateFinding(finding, 0 if poll.foreign else ELECTION_US)
     if idle:
         verb = "rejects" if len(idle) == 1 else "reject"
         impact = f"{joined(idle)} {verb} all writes and linearizable reads"
@@ -72,26 +72,26 @@ def _own_name(member: EtcdMember) -> NodeId:
     return NodeId(name or member.address)
 
 
-def check_missing(case: PollResult) -> Iterator[CandidateFinding]:
+def check_missing(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report addresses that the user listed but that don't respond or match any known member."""
-    if not case.missing:
+    if not poll.missing:
         return
     cause = short = ""
-    if len(case.listed) == 1:
-        (name,) = case.named(case.listed)
+    if len(poll.listed) == 1:
+        (name,) = poll.names_of(poll.listed)
         short = f"{name} knows no other members"
         cause = f"{short}, so it is a single-member cluster"
     yield CandidateFinding(
-        replace(unknown_address_finding("etcd member", case.missing, cause), short_cause=short),
+        replace(unknown_address_finding("etcd member", poll.missing, cause), short_cause=short),
         SETTLES_US,
     )
 
 
-def check_learners(case: PollResult) -> Iterator[CandidateFinding]:
+def check_learners(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report learners that were added but never started. Another check covers voters."""
-    for id_, member in case.listed.items():
+    for id_, member in poll.listed.items():
         if member.learner and not member.name:
-            impact = f"{case.names[id_]} was added but has not started"
+            impact = f"{poll.names[id_]} was added but has not started"
             yield CandidateFinding(
                 Finding("not-started", impact, "", alarm=False, subcode="learner")
             )

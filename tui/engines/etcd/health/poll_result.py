@@ -23,7 +23,7 @@ class PollResult(NamedTuple):
     """The members that responded, by ID."""
     listed: Mapping[int, Member]
     names: Mapping[int, NodeId]
-    away: frozenset[int]
+    down: frozenset[int]
     """Members that don't respond and aren't connected to any member that does."""
     at: int
     hung: frozenset[int] = frozenset()
@@ -48,7 +48,7 @@ class PollResult(NamedTuple):
     etcdctl: str = "etcdctl"
     """The command that reaches this cluster, for use in advice."""
 
-    def named(self, ids: Iterable[int]) -> list[NodeId]:
+    def names_of(self, ids: Iterable[int]) -> list[NodeId]:
         return sorted(self.names[id_] for id_ in ids)
 
     @property
@@ -60,7 +60,7 @@ class PollResult(NamedTuple):
         return quorum_of(len(self.voters))
 
     @property
-    def cut(self) -> frozenset[int]:
+    def partitioned(self) -> frozenset[int]:
         """Members that respond but know no leader, although other members follow one."""
         responding = self.answers.items()
         return frozenset(id_ for id_, m in responding if self.leader and not m.status.leader)
@@ -78,13 +78,13 @@ class PollResult(NamedTuple):
         both directions.
         """
         directions = {self.connects(one, other), self.connects(other, one)}
-        return True in directions or (directions == {None} and self.away.isdisjoint({one, other}))
+        return True in directions or (directions == {None} and self.down.isdisjoint({one, other}))
 
-    def needed(self) -> list[int]:
+    def critical_voters(self) -> list[int]:
         """Return the voting members that the cluster can't afford to lose. If any one of them
         failed, no remaining member could reach a quorum.
         """
-        available = set(self.voters) - self.away - self.cut
+        available = set(self.voters) - self.down - self.partitioned
 
         def elects(rest: set[int]) -> bool:
             reached = (sum(self.linked(one, other) for other in rest - {one}) for one in rest)
@@ -100,19 +100,19 @@ class PollResult(NamedTuple):
         responding = [m.status for m in self.answers.values() if m.status.leader]
         known = [status for status in responding if status.leader in self.listed]
         latest = max(known, key=lambda status: status.raft_term, default=None)
-        return latest.leader if latest is not None and latest.leader not in self.away else 0
+        return latest.leader if latest is not None and latest.leader not in self.down else 0
 
     @property
-    def gone(self) -> str:
+    def outage_text(self) -> str:
         """A description of the unavailable members, such as "n2 is down and n3 is partitioned"."""
-        new = [id_ for id_ in self.away if not self.listed[id_].name]
-        old = [id_ for id_ in self.away if id_ not in {*new, *self.hung, *self.replaced}]
+        new = [id_ for id_ in self.down if not self.listed[id_].name]
+        old = [id_ for id_ in self.down if id_ not in {*new, *self.hung, *self.replaced}]
         parts = [
-            f"{joined(self.named(ids))} {'is' if len(ids) == 1 else 'are'} {state}"
+            f"{joined(self.names_of(ids))} {'is' if len(ids) == 1 else 'are'} {state}"
             for ids, state in (
                 (old, "down"),
                 (self.hung - self.waiting, "paused or hung"),
-                (self.cut, "partitioned"),
+                (self.partitioned, "partitioned"),
                 (self.replaced, "in another cluster"),
                 (new, "added but not started"),
             )
@@ -120,17 +120,17 @@ class PollResult(NamedTuple):
         ]
         return " and ".join(parts)
 
-    def to_start(self, *, with_addresses: bool = True) -> tuple[str, tuple[NodeId, ...]]:
+    def quorum_advice(self, *, with_addresses: bool = True) -> tuple[str, tuple[NodeId, ...]]:
         """Return advice on how to regain a quorum, and the names of the members to start or resume.
 
         A member that was added but never started is included only if the other members aren't
         enough.
         """
-        voters = self.away.intersection(self.voters) - self.replaced
-        hung = self.named(voters & self.hung)
+        voters = self.down.intersection(self.voters) - self.replaced
+        hung = self.names_of(voters & self.hung)
         dead = [id_ for id_ in voters - self.hung if self.listed[id_].name]
-        starts, names = self.named(dead), (*hung, *self.named(dead))
-        shortfall = self.majority - len(set(self.voters) - self.away)
+        starts, names = self.names_of(dead), (*hung, *self.names_of(dead))
+        shortfall = self.majority - len(set(self.voters) - self.down)
         if len(names) < shortfall:
             added = sorted(voters - self.hung - {*dead})
             names = (*names, *(self.names[id_] for id_ in added))

@@ -27,7 +27,7 @@ from tui.engines.redis.health.ownership import (
     check_disputed_slots,
     check_two_clusters,
 )
-from tui.engines.redis.health.queries import refused_queries, unanswered_queries
+from tui.engines.redis.health.queries import check_rejected_queries, check_unresponsive_masters
 from tui.engines.redis.health.rejections import PermissionErrors, WriteErrors, check_paused_writes
 from tui.engines.redis.health.replicas import check_replicas
 from tui.engines.redis.health.resync import ResyncLoops
@@ -62,24 +62,24 @@ class RedisHealthChecker:
         self,
         answers: Sequence[RedisNodeAnswers],
         names: Mapping[str, NodeId],
-        copied: Mapping[str, str],
+        former_masters: Mapping[str, str],
         at: int,
-        lost: Mapping[str, Outage] | None = None,
-        also: Sequence[CandidateFinding] = (),
+        outages: Mapping[str, Outage] | None = None,
+        extra_findings: Sequence[CandidateFinding] = (),
     ) -> tuple[tuple[Finding, ...], bool]:
         """Run the health checks on one poll, and return the problems found and a flag. The flag is
         true if another problem is still too recent to report.
 
-        `copied` is passed to `heirs_of`, and `lost` becomes `PollResult.lost`. `also` lists rejected
-        queries whose cause isn't visible in the replies.
+        `former_masters` is passed to `find_successors`, and `outages` becomes `PollResult.outages`.
+        `extra_findings` lists rejected queries whose cause isn't visible in the replies.
         """
         if not answers:
             return (), False
-        case = self._combiner.combine(answers, names, copied, at, lost or {})
+        case = self._combiner.combine(answers, names, former_masters, at, outages or {})
         first_poll_at = self._findings.began or at
         self._resync_loops.update(case)
         candidates = [
-            *refused_queries(case), *unanswered_queries(case), *also, *self._permissions.check(case),
+            *check_rejected_queries(case), *check_unresponsive_masters(case), *extra_findings, *self._permissions.check(case),
             *check_two_clusters(case), *check_disputed_slots(case), *self._writes.check(case),
             *check_paused_writes(case), *self._losses.check(case, first_poll_at),
             *self._migrations.check(case, first_poll_at), *self._resync_loops.check(case),
@@ -89,7 +89,7 @@ class RedisHealthChecker:
         unsettled = unsettled or (at - first_poll_at < COUNTED_US and self._has_rejected(case))
         return mark_clients_served(findings, candidates), unsettled
 
-    def _has_rejected(self, case: PollResult) -> bool:
+    def _has_rejected(self, poll: PollResult) -> bool:
         """Return whether a master has rejected or paused writes before, and might still do so.
 
         A one-shot command then keeps polling, because a client's retry would show up in the next
@@ -99,6 +99,6 @@ class RedisHealthChecker:
             any(self._writes.counts[id_].values())
             or id_ in self._permissions.counts
             or ("cmdstat_client|pause" in answer.info and pause_possible(answer.info, {}))
-            for id_, answer in case.answers.items()
+            for id_, answer in poll.answers.items()
             if answer.own.slots
         )

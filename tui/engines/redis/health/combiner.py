@@ -6,10 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from cluster.membership.members import NodeId
-from tui.engines.redis.replies import (
-    heirs_of,
-    number,
-)
+from tui.engines.redis.replies import find_successors, number
 from tui.engines.redis.slots import (
     Outage,
     PollResult,
@@ -68,7 +65,7 @@ class ReplyCombiner:
             served or answers,
             key=lambda a: (not a.borrowed, number(a.info.get("cluster_current_epoch", "")), a.id),
         )
-        answers, strangers = _split_by_cluster(main, answers)
+        answers, foreign = _split_by_cluster(main, answers)
         by_id = {answer.id: answer for answer in answers}
         counted = [a for a in answers if not a.refuses_all] or list(answers)
         owners = [[(k.id, k.slots) for k in view if k.slots] for view in distinct_views(counted)]
@@ -76,7 +73,7 @@ class ReplyCombiner:
         if self._table is None or self._table[0] != key:
             self._table = key, SlotTable(main, counted)
         lines = {line.id: line for line in main.known}
-        heirs = heirs_of(main.known, former_masters)
+        successors = find_successors(main.known, former_masters)
         self._downtime.update(answers, at)
         all_lines = [line for view in distinct_views(answers) for line in view]
         self._addresses.update(
@@ -84,36 +81,36 @@ class ReplyCombiner:
         )
         displaced = displaced_nodes(all_lines) - by_id.keys()
         case = PollResult(
-            by_id, main, lines, self._table[1], names, heirs, {**outages, **loading}, at,
-            self._downtime.cluster_since, displaced, self._addresses, strangers, former_masters,
+            by_id, main, lines, self._table[1], names, successors, {**outages, **loading}, at,
+            self._downtime.cluster_since, displaced, self._addresses, foreign, former_masters,
             self._downtime.node_since,
         )  # fmt: skip
-        return case._replace(lost=self._detect_pauses(case))
+        return case._replace(outages=self._detect_pauses(case))
 
-    def _detect_pauses(self, case: PollResult) -> dict[str, Outage]:
+    def _detect_pauses(self, poll: PollResult) -> dict[str, Outage]:
         """Return the kind of outage for each unresponsive node. The result is a copy of
-        `case.lost`, in which "hung" becomes "paused" for nodes that are only paused.
+        `poll.outages`, in which "hung" becomes "paused" for nodes that are only paused.
         """
-        hanging = [id_ for id_, outage in case.lost.items() if outage == "hung"]
+        hanging = [id_ for id_, outage in poll.outages.items() if outage == "hung"]
         self._last_pong_us = {
-            id_: self._last_pong_us.get(id_) or case.last_pong_us(id_) for id_ in hanging
+            id_: self._last_pong_us.get(id_) or poll.last_pong_us(id_) for id_ in hanging
         }
         return {
             id_: "paused"
             if id_ in self._last_pong_us
-            and case.last_pong_us(id_) > self._last_pong_us[id_] + HEARD_US
+            and poll.last_pong_us(id_) > self._last_pong_us[id_] + HEARD_US
             else outage
-            for id_, outage in case.lost.items()
+            for id_, outage in poll.outages.items()
         }
 
 
 def _split_by_cluster(
-    main: RedisNodeAnswers, answers: Sequence[RedisNodeAnswers]
+    reference: RedisNodeAnswers, answers: Sequence[RedisNodeAnswers]
 ) -> tuple[Sequence[RedisNodeAnswers], Sequence[RedisNodeAnswers]]:
-    """Split the nodes' replies into two groups: the cluster that `main` belongs to, and all other
+    """Split the nodes' replies into two groups: the cluster that `reference` belongs to, and all other
     nodes. The user might have listed nodes from two clusters.
     """
-    known = {line.id for line in main.known}
+    known = {line.id for line in reference.known}
     own, rest = answers, [answer for answer in answers if answer.id not in known]
     while rest:
         met = [a for a in rest if not known.isdisjoint(line.id for line in a.known)]

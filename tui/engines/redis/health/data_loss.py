@@ -21,9 +21,9 @@ from tui.view.format import counted, joined, size
 
 YOUNG_S: Final = 3_600
 """Only a process that is younger than this is reported as having restarted without its keys."""
-TAGGED: Final = 100
+KEYS_PER_HASH_TAG: Final = 100
 """Number of keys that are assumed to share a hash tag."""
-BY_CHANCE: Final = 0.001
+SIGNIFICANCE_LEVEL: Final = 0.001
 """An uneven distribution that is less likely than this is not attributed to chance."""
 COPIED_BYTES: Final = 4_096
 """A replica that has received more bytes than this has synced with a master that had data."""
@@ -35,14 +35,14 @@ LATER_S: Final = 3
 """Processes that started within this many seconds count as having started together."""
 
 
-class Keys(NamedTuple):
+class KeyCount(NamedTuple):
     """The key count of a process at its last poll."""
 
     run_id: str
     count: int
-    lasting: int
+    persistent: int
     """Number of keys without an expiry time."""
-    began: int
+    started_at: int
     """The start time of the process."""
     expire_at: int = 0
     """The mean expiry time of the other keys, or 0 if it is unknown."""
@@ -50,17 +50,17 @@ class Keys(NamedTuple):
 
 class Loss(NamedTuple):
     before: int
-    lasting: int
-    left: int
+    persistent: int
+    remaining: int
     """Number of keys with which the new process started."""
     at: int
-    led: str = ""
+    former_master: str = ""
     """The former master that had the keys, or an empty string if this node restarted without its
     own keys.
     """
 
 
-class Lacking(NamedTuple):
+class MissingKeys(NamedTuple):
     """A master that restarted or was promoted without some of its keys."""
 
     id: str
@@ -68,14 +68,14 @@ class Lacking(NamedTuple):
     """Number of missing keys."""
     replica: str
     """The replica that still has the keys, or an empty string."""
-    alone: Finding
+    finding: Finding
     """The finding to report if this is the only such master."""
-    began: str = "restarted"
-    lasts_us: int = 0
+    event: str = "restarted"
+    min_duration_us: int = 0
     """How long the condition must last before it is reported."""
 
 
-def keys_of(info: Mapping[str, str], at: int) -> Keys | None:
+def parse_key_count(info: Mapping[str, str], at: int) -> KeyCount | None:
     """Return the key count from `INFO`, or None if it isn't reported or the node is still loading."""
     if "run_id" not in info or info.get("loading", "0") != "0":
         return None
@@ -89,25 +89,27 @@ def keys_of(info: Mapping[str, str], at: int) -> Keys | None:
         lifetimes_ms += [number(fields.get("avg_ttl", ""))] if expiring else []
     began = at - number(info.get("uptime_in_seconds", "")) * 1_000_000
     lifetime_ms = min(lifetimes_ms, default=0)
-    return Keys(
+    return KeyCount(
         info["run_id"], count, lasting, began, at + lifetime_ms * 1_000 if lifetime_ms else 0
     )
 
 
-def with_unexpired_keys(before: Keys, info: Mapping[str, str], at: int) -> Keys:
+def with_unexpired_keys(before: KeyCount, info: Mapping[str, str], at: int) -> KeyCount:
     """Return the key counts from before a restart, adjusted for keys that cannot have expired.
 
     If expiry can't explain why keys are missing, keys with an expiry time are also counted in
-    `lasting`. `info` contains the `INFO` fields of the restarted process.
+    `persistent`. `info` contains the `INFO` fields of the restarted process.
     """
     loaded = (info.get(f"rdb_last_load_keys_{kind}") for kind in ("loaded", "expired"))
     read_nothing = all(value == "0" for value in loaded) and info.get("aof_enabled") != "1"
     if read_nothing and before.count >= FEW_KEYS and at < before.expire_at:
-        return before._replace(lasting=before.count)
+        return before._replace(persistent=before.count)
     return before
 
 
-def unsent_writes(case: PollResult, told: Iterable[str]) -> Iterator[CandidateFinding]:
+def check_unreplicated_writes(
+    poll: PollResult, already_reported: Iterable[str]
+) -> Iterator[CandidateFinding]:
     """Report writes that dead masters had not replicated. These writes now exist only in the dead
     masters' files.
 
@@ -115,24 +117,27 @@ def unsent_writes(case: PollResult, told: Iterable[str]) -> Iterator[CandidateFi
     replication offsets. That gives the smallest possible loss, so the finding never overstates it.
     A dead master's offset is the last one seen before it died.
     """
-    heirs = {old: heir for old, heir in case.heirs.items() if old not in told}
-    if not heirs or not case.answers.keys() >= {*heirs.values()}:
+    successors = {
+        old: successor for old, successor in poll.successors.items() if old not in already_reported
+    }
+    if not successors or not poll.answers.keys() >= {*successors.values()}:
         return
     sent = (
         max(
-            (a.standings[old].offset for a in case.answers.values() if old in a.standings),
+            (a.offsets[old].offset for a in poll.answers.values() if old in a.offsets),
             default=0,
         )
-        for old in heirs
+        for old in successors
     )
     began = [
-        number(case.answers[heir].info.get("second_repl_offset", "")) for heir in heirs.values()
+        number(poll.answers[successor].info.get("second_repl_offset", ""))
+        for successor in successors.values()
     ]
     pairs = zip(sorted(sent), sorted(began), strict=True)
     missing_bytes = sum(had - got for had, got in pairs if had - got >= UNSENT_BYTES)
     if not missing_bytes or not all(began):
         return
-    new, old = case.named(heirs.values()), case.named(heirs)
+    new, old = poll.names_of(successors.values()), poll.names_of(successors)
     one = len(old) == 1
     advice = f"copy {joined(old)}'s files before you start {'it' if one else 'them'}"
     cause = f"{joined(new)} took over while {size(missing_bytes)} behind {joined(old)}"
@@ -149,27 +154,29 @@ def unsent_writes(case: PollResult, told: Iterable[str]) -> Iterator[CandidateFi
     yield CandidateFinding(finding)
 
 
-def savable_keys(case: PollResult, lacking: list[Lacking]) -> Iterator[CandidateFinding]:
+def check_recoverable_keys(
+    poll: PollResult, lacking: list[MissingKeys]
+) -> Iterator[CandidateFinding]:
     """Report empty masters whose replicas still have the keys. This is urgent, because they sync
     within seconds.
     """
     if len(lacking) < 2:
-        yield from (CandidateFinding(item.alone, item.lasts_us) for item in lacking)
+        yield from (CandidateFinding(item.finding, item.min_duration_us) for item in lacking)
         return
     keys = counted(sum(item.keys for item in lacking), "key")
     masters, replicas = (
-        case.named(ids) for ids in zip(*((e.id, e.replica) for e in lacking), strict=True)
+        poll.names_of(ids) for ids in zip(*((e.id, e.replica) for e in lacking), strict=True)
     )
     where = joined(replicas) if len(replicas) < 6 else "one replica of each master"
     first_step = f"TAKEOVER on {where}"
     steps = (
         f"{first_step}; CLUSTER FAILOVER TAKEOVER there preserves the keys; {joined(masters)} "
-        f"{_began(lacking)} without their data"
+        f"{_common_event(lacking)} without their data"
     )
-    since = min(item.alone.since for item in lacking)
+    since = min(item.finding.since for item in lacking)
     impact = f"{keys} are about to be lost"
     outlook = "The replicas will drop these keys within seconds"
-    lasts = min(item.lasts_us for item in lacking)
+    lasts = min(item.min_duration_us for item in lacking)
     finding = Finding(
         "data-lost", impact, "", tuple(masters), since, outlook=outlook, next_step=steps,
         first_step=first_step, short_step=f"TAKEOVER on {replicas[0]}", subcode="replicas-have-keys",
@@ -177,76 +184,80 @@ def savable_keys(case: PollResult, lacking: list[Lacking]) -> Iterator[Candidate
     yield CandidateFinding(finding, lasts)
 
 
-def _began(lacking: list[Lacking]) -> str:
-    verbs = {item.began for item in lacking}
+def _common_event(lacking: list[MissingKeys]) -> str:
+    verbs = {item.event for item in lacking}
     return verbs.pop() if len(verbs) == 1 else "began"
 
 
-def lost_keys(case: PollResult, lacking: list[Lacking], left: int) -> Iterator[CandidateFinding]:
+def check_lost_keys(
+    poll: PollResult, lacking: list[MissingKeys], remaining_keys: int
+) -> Iterator[CandidateFinding]:
     """Report masters that lost keys in a restart, based on their key counts before and after.
-    `left` is the number of keys that remained.
+    `remaining_keys` is the number of keys that remained.
     """
     if len(lacking) < 2:
-        yield from (CandidateFinding(item.alone, item.lasts_us) for item in lacking)
+        yield from (CandidateFinding(item.finding, item.min_duration_us) for item in lacking)
         return
     gone = sum(item.keys for item in lacking)
-    masters = case.named(item.id for item in lacking)
+    masters = poll.names_of(item.id for item in lacking)
     impact = f"{counted(gone, 'key')} are lost"
-    short = f"{joined(masters)} {_began(lacking)} with {left:,} keys"
-    cause = f"{short}, down from {gone + left:,}"
-    since = min(item.alone.since for item in lacking)
-    lasts = min(item.lasts_us for item in lacking)
+    short = f"{joined(masters)} {_common_event(lacking)} with {remaining_keys:,} keys"
+    cause = f"{short}, down from {gone + remaining_keys:,}"
+    since = min(item.finding.since for item in lacking)
+    lasts = min(item.min_duration_us for item in lacking)
     finding = Finding(
         "data-lost", impact, cause, tuple(masters), since, short_cause=short, subcode="keys-lost",
-        next_step=copy_snapshots(case, [item.id for item in lacking]),
+        next_step=snapshot_advice(poll, [item.id for item in lacking]),
     )  # fmt: skip
     yield CandidateFinding(finding, lasts)
 
 
 def masters_without_keys(
-    case: PollResult, keys: Mapping[str, Keys], told: Iterable[str]
-) -> tuple[list[Lacking], list[CandidateFinding]]:
+    poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
+) -> tuple[list[MissingKeys], list[CandidateFinding]]:
     """Find masters that started without data and have far fewer keys than their peers.
 
     This detects a loss that happened before polling began. The first result lists the masters whose
     replicas still have the keys. If no other master has keys to compare with, the bytes that
     replicas received earlier are the evidence.
     """
-    first = min((keys[id_].began for id_ in case.answers if id_ in keys), default=0)
+    first = min((keys[id_].started_at for id_ in poll.answers if id_ in keys), default=0)
     counts = {
         id_: (keys[id_].count, sum(last - first + 1 for first, last in answer.own.slots))
-        for id_, answer in case.answers.items()
+        for id_, answer in poll.answers.items()
         if id_ in keys and answer.own.slots
     }
-    later = {id_ for id_ in counts if keys[id_].began > first + LATER_S * 1_000_000}
-    flushed = {id_ for id_ in counts if _FLUSHED & case.answers[id_].info.keys()}
+    later = {id_ for id_ in counts if keys[id_].started_at > first + LATER_S * 1_000_000}
+    flushed = {id_ for id_ in counts if _FLUSHED & poll.answers[id_].info.keys()}
     empty = {
         id_ for id_, (count, _) in counts.items()
-        if id_ not in flushed and not _never_restarted(case.answers[id_].info)
-        and case.at - keys[id_].began < YOUNG_S * 1_000_000
-        and (not count or id_ in later or "rdb_last_load_keys_loaded" in case.answers[id_].info)
-        and _began_empty(case.answers[id_].info, count)
+        if id_ not in flushed and not _never_restarted(poll.answers[id_].info)
+        and poll.at - keys[id_].started_at < YOUNG_S * 1_000_000
+        and (not count or id_ in later or "rdb_last_load_keys_loaded" in poll.answers[id_].info)
+        and _began_empty(poll.answers[id_].info, count)
     }  # fmt: skip
     full = counts.keys() - empty - flushed
-    uneven = _not_by_chance(case, counts, empty)
-    savable: list[Lacking] = []
+    uneven = _is_emptiness_significant(poll, counts, empty)
+    savable: list[MissingKeys] = []
     compared: dict[str, float] = {}
     copied: dict[str, int] = {}
-    for id_ in sorted(empty.difference(told), key=lambda item: (keys[item].began, item)):
+    for id_ in sorted(
+        empty.difference(already_reported), key=lambda item: (keys[item].started_at, item)
+    ):
         count, slots = counts[id_]
-        before = keys[id_].began - LATER_S * 1_000_000
-        refilled = {item for item in empty - compared.keys() if keys[item].began < before}
+        before = keys[id_].started_at - LATER_S * 1_000_000
+        refilled = {item for item in empty - compared.keys() if keys[item].started_at < before}
         others = [counts[item][0] / counts[item][1] for item in full | refilled]
         # If masters started together and there are few keys, one master can have all of them by
         # chance.
         enough = 1 if id_ in later or uneven else 2
         least = min(others) * slots if len(others) >= enough else 0.0
-        replica, replica_keys = fullest_replica(case, keys, id_)
+        replica, replica_keys = fullest_replica(poll, keys, id_)
         if max(least, replica_keys) < FEW_KEYS:
-            if id_ in later and (sent := _sent_before(case, id_)):
+            if id_ in later and (sent := _bytes_replicated_before_restart(poll, id_)):
                 copied[id_] = sent
         elif replica_keys > 2 * count:
-            savable.append(_kept_by_replica(case, id_, keys[id_], replica, replica_keys))
+            savable.append(_kept_by_replica(poll, id_, keys[id_], replica, replica_keys))
         elif 2 * count < least:
             compared[id_] = least
     about = f"{float(f'{max(compared.values(), default=0):.1g}'):,.0f}"
@@ -257,20 +268,20 @@ def masters_without_keys(
         (copied, "replicas-had-copied", f"replicas had received {copies} before the restart"),
     )
     return savable, [
-        _without_data(case, ids, keys, code, cause) for ids, code, cause in causes if ids
+        _empty_restart_finding(poll, ids, keys, code, cause) for ids, code, cause in causes if ids
     ]
 
 
 def _kept_by_replica(
-    case: PollResult, id_: str, master_keys: Keys, replica: str, replica_keys: int
-) -> Lacking:
+    poll: PollResult, id_: str, master_keys: KeyCount, replica: str, replica_keys: int
+) -> MissingKeys:
     """Describe a master that restarted without the keys that its replica still has."""
-    name, slots = case.name(id_), case.slots.of(id_)
+    name, slots = poll.name(id_), poll.slots.of(id_)
     count_text = counted(master_keys.count, "key") if master_keys.count else "no keys"
     impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
     if len(merged(slots)) > 1:
         impact = f"The slots of {name} hold {count_text}"
-    alone = rescue_finding(case, impact, id_, replica, replica_keys, master_keys.began)
+    alone = takeover_finding(poll, impact, id_, replica, replica_keys, master_keys.started_at)
     alone = replace(
         alone,
         next_step=f"{alone.next_step}; {name} restarted without its data",
@@ -278,26 +289,26 @@ def _kept_by_replica(
         subcode="empty-master-replica-has-keys",
         ongoing=True,
     )
-    return Lacking(id_, replica_keys, replica, alone)
+    return MissingKeys(id_, replica_keys, replica, alone)
 
 
-def _without_data(
-    case: PollResult, ids: Iterable[str], keys: Mapping[str, Keys], subcode: str, evidence: str
+def _empty_restart_finding(
+    poll: PollResult, ids: Iterable[str], keys: Mapping[str, KeyCount], subcode: str, evidence: str
 ) -> CandidateFinding:
     """Build a data loss finding for masters that restarted without their keys. No other node has a
     copy of those keys.
     """
     ids = list(ids)
     count = sum(keys[id_].count for id_ in ids)
-    slots = sorted(item for id_ in ids for item in case.slots.of(id_))
+    slots = sorted(item for id_ in ids for item in poll.slots.of(id_))
     count_text = counted(count, "key") if count else "no keys"
     impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
-    names = tuple(case.named(ids))
-    since = min(keys[id_].began for id_ in ids)
+    names = tuple(poll.names_of(ids))
+    since = min(keys[id_].started_at for id_ in ids)
     short = f"{joined(names)} restarted without data"
     cause = f"{short}, {evidence}"
     # This advice is more useful than the comparison with other masters.
-    if step := copy_snapshots(case, ids):
+    if step := snapshot_advice(poll, ids):
         cause, subcode = short, "snapshot-not-loaded"
     finding = Finding(
         "data-lost", impact, cause, names, since, next_step=step, short_cause=short, subcode=subcode,
@@ -306,8 +317,8 @@ def _without_data(
     return CandidateFinding(finding)
 
 
-def _not_by_chance(
-    case: PollResult, counts: Mapping[str, tuple[int, int]], empty: Iterable[str]
+def _is_emptiness_significant(
+    poll: PollResult, counts: Mapping[str, tuple[int, int]], empty: Iterable[str]
 ) -> bool:
     """Return whether the empty masters must have lost their keys, because chance can't explain that
     they have none.
@@ -316,16 +327,16 @@ def _not_by_chance(
     result is False for a cluster that was created since its nodes started, because that cluster is
     still being filled.
     """
-    if any(CONFIGURED.fullmatch(name) for id_ in counts for name in case.answers[id_].info):
+    if any(CONFIGURED.fullmatch(name) for id_ in counts for name in poll.answers[id_].info):
         return False
     kept = 0
     for id_ in counts.keys() - {*empty}:
-        info = case.answers[id_].info
+        info = poll.answers[id_].info
         from_disk = number(info.get("rdb_last_load_keys_loaded", ""))
         kept += counts[id_][0] if info.get("aof_enabled") == "1" else min(from_disk, counts[id_][0])
     empty_slots = sum(counts[id_][1] for id_ in empty)
     slots = sum(item for _, item in counts.values())
-    return (1 - empty_slots / max(slots, 1)) ** (kept / TAGGED) < BY_CHANCE
+    return (1 - empty_slots / max(slots, 1)) ** (kept / KEYS_PER_HASH_TAG) < SIGNIFICANCE_LEVEL
 
 
 CONFIGURED: Final = re.compile(
@@ -336,30 +347,32 @@ from disk.
 """
 
 
-def all_blank(case: PollResult, keys: Mapping[str, Keys], came: int) -> Iterator[CandidateFinding]:
+def check_all_empty(
+    poll: PollResult, keys: Mapping[str, KeyCount], first_poll_at: int
+) -> Iterator[CandidateFinding]:
     """Report that all masters restarted without data before polling began.
 
     The finding is informational, because the masters might never have had any data. It is still
     reported after clients write new keys.
     """
-    for master in case.masters:
-        info = case.answers[master.id].info if master.id in case.answers else {}
+    for master in poll.masters:
+        info = poll.answers[master.id].info if master.id in poll.answers else {}
         master_keys = keys.get(master.id)
         has_counters = "cmdstat_cluster|nodes" in info  # This field exists since Redis 7.
         if not has_counters or master_keys is None or not _began_empty(info, master_keys.count):
             return
-        if case.at - master_keys.began >= YOUNG_S * 1_000_000 or any(
+        if poll.at - master_keys.started_at >= YOUNG_S * 1_000_000 or any(
             map(CONFIGURED.fullmatch, info)
         ):
             return
-    ids = [master.id for master in case.masters]
-    since = min((keys[id_].began for id_ in ids), default=came)
-    if since < came:
+    ids = [master.id for master in poll.masters]
+    since = min((keys[id_].started_at for id_ in ids), default=first_poll_at)
+    if since < first_poll_at:
         impact = "No master has any keys"
         cause = "all masters restarted without data"
         if any(keys[id_].count for id_ in ids):
             impact, cause = "All masters restarted without data", "every key was written since then"
-        names = tuple(case.named(ids))
+        names = tuple(poll.names_of(ids))
         finding = Finding(
             "began-empty",
             impact,
@@ -373,19 +386,19 @@ def all_blank(case: PollResult, keys: Mapping[str, Keys], came: int) -> Iterator
         yield CandidateFinding(finding)
 
 
-def _sent_before(case: PollResult, master: str) -> int:
+def _bytes_replicated_before_restart(poll: PollResult, master: str) -> int:
     """Return how many bytes a master replicated before its last restart, as evidence that it had
     data. The result is valid only if the master has sent fewer bytes since the restart.
 
     The calculation uses replication counters that were added in Redis 7. They don't show whether
     the keys were deleted before the restart.
     """
-    info = case.answers[master].info
+    info = poll.answers[master].info
     since = number(info.get("total_net_repl_output_bytes", ""))
     since //= max(1, number(info.get("connected_slaves", "")))
     largest = 0
-    for replica in case.replicas(master):
-        replica_info = case.answers[replica.id].info if replica.id in case.answers else {}
+    for replica in poll.replicas(master):
+        replica_info = poll.answers[replica.id].info if replica.id in poll.answers else {}
         pings = number(
             replica_info.get("cmdstat_ping", "").removeprefix("calls=").partition(",")[0]
         )
@@ -395,24 +408,29 @@ def _sent_before(case: PollResult, master: str) -> int:
 
 
 def masters_with_old_keys(
-    case: PollResult, keys: Mapping[str, Keys], told: Iterable[str]
-) -> Iterator[Lacking]:
+    poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
+) -> Iterator[MissingKeys]:
     """Find masters that restarted from an old file, while their replicas still have newer data in
     memory.
     """
-    for id_, answer in case.answers.items():
-        if id_ in told or id_ not in keys or not answer.own.slots or not keys[id_].count:
+    for id_, answer in poll.answers.items():
+        if (
+            id_ in already_reported
+            or id_ not in keys
+            or not answer.own.slots
+            or not keys[id_].count
+        ):
             continue
         waiting = {
-            r.id: keys[r.id].lasting
-            for r in case.replicas(id_)
+            r.id: keys[r.id].persistent
+            for r in poll.replicas(id_)
             if r.id in keys
-            and r.id in case.answers
-            and case.answers[r.id].info.get("master_link_status") == "down"
+            and r.id in poll.answers
+            and poll.answers[r.id].info.get("master_link_status") == "down"
         }
         largest = max(waiting.values(), default=0)
-        lacking = largest - keys[id_].lasting
-        young = case.at - keys[id_].began < YOUNG_S * 1_000_000
+        lacking = largest - keys[id_].persistent
+        young = poll.at - keys[id_].started_at < YOUNG_S * 1_000_000
         if (
             young
             and lacking >= FEW_KEYS
@@ -420,45 +438,47 @@ def masters_with_old_keys(
             and not _began_empty(answer.info, keys[id_].count)
         ):
             replica = max(waiting, key=lambda item: (waiting[item], item))
-            impact = f"{case.name(id_)} restarted without {counted(lacking, 'key')}"
-            alone = rescue_finding(case, impact, id_, replica, keys[replica].count, keys[id_].began)
-            yield Lacking(id_, lacking, replica, alone)
+            impact = f"{poll.name(id_)} restarted without {counted(lacking, 'key')}"
+            alone = takeover_finding(
+                poll, impact, id_, replica, keys[replica].count, keys[id_].started_at
+            )
+            yield MissingKeys(id_, lacking, replica, alone)
 
 
-def fullest_replica(case: PollResult, keys: Mapping[str, Keys], master: str) -> tuple[str, int]:
+def fullest_replica(poll: PollResult, keys: Mapping[str, KeyCount], master: str) -> tuple[str, int]:
     """Return the ID of a master's replica with the most keys, and its key count."""
     copies = {
         r.id: keys[r.id].count
-        for r in case.replicas(master)
-        if r.id in case.answers and r.id in keys
+        for r in poll.replicas(master)
+        if r.id in poll.answers and r.id in keys
     }
     replica = max(copies, key=lambda item: (copies[item], item), default="")
     return replica, copies.get(replica, 0)
 
 
-def rescue(case: PollResult, replica: str, spared: int) -> str:
+def takeover_advice(poll: PollResult, replica: str, replica_keys: int) -> str:
     """Return advice to promote a replica, so that it keeps its keys instead of syncing with its
     empty master.
     """
-    return f"{_takeover(case, replica)}, which still has {spared:,}"
+    return f"{_takeover_command(poll, replica)}, which still has {replica_keys:,}"
 
 
-def _takeover(case: PollResult, replica: str) -> str:
-    return f"CLUSTER FAILOVER TAKEOVER on {case.name(replica)}"
+def _takeover_command(poll: PollResult, replica: str) -> str:
+    return f"CLUSTER FAILOVER TAKEOVER on {poll.name(replica)}"
 
 
-def rescue_finding(
-    case: PollResult, impact: str, master: str, replica: str, spared: int, since: int
+def takeover_finding(
+    poll: PollResult, impact: str, master: str, replica: str, replica_keys: int, since: int
 ) -> Finding:
     """Build an urgent finding for a master that lost keys which its replica still has. The replica
-    will drop those `spared` keys when it syncs.
+    will drop those `replica_keys` keys when it syncs.
 
     The finding omits the cause, so that the advice fits even on the narrowest line.
     """
     return Finding(
-        "data-lost", impact, "", (case.name(master),), since,
-        outlook=f"{case.name(replica)} will drop these keys within seconds",
-        next_step=rescue(case, replica, spared), short_step=_takeover(case, replica),
+        "data-lost", impact, "", (poll.name(master),), since,
+        outlook=f"{poll.name(replica)} will drop these keys within seconds",
+        next_step=takeover_advice(poll, replica, replica_keys), short_step=_takeover_command(poll, replica),
         subcode="replica-has-keys",
     )  # fmt: skip
 
@@ -477,7 +497,7 @@ def _never_restarted(info: Mapping[str, str]) -> bool:
     return not commands.isdisjoint({"addslots", "addslotsrange"}) or {"meet", "setslot"} <= commands
 
 
-def _read_no_log(info: Mapping[str, str]) -> bool:
+def _started_without_aof(info: Mapping[str, str]) -> bool:
     """Return whether a Redis server started without an append-only file and hasn't rewritten that
     file since.
 
@@ -487,7 +507,7 @@ def _read_no_log(info: Mapping[str, str]) -> bool:
     return info.get("aof_enabled") == "1" and info.get("aof_base_size") == "0"
 
 
-def copy_snapshots(case: PollResult, ids: Collection[str]) -> str:
+def snapshot_advice(poll: PollResult, ids: Collection[str]) -> str:
     """Return advice to back up `dump.rdb` if that file might contain the missing keys. Otherwise,
     return an empty string.
 
@@ -497,10 +517,10 @@ def copy_snapshots(case: PollResult, ids: Collection[str]) -> str:
     """
     unread = {
         id_ for id_ in ids
-        if id_ in case.answers and _read_no_log(case.answers[id_].info)
-        and case.answers[id_].info.get("rdb_saves") == "0"
+        if id_ in poll.answers and _started_without_aof(poll.answers[id_].info)
+        and poll.answers[id_].info.get("rdb_saves") == "0"
     }  # fmt: skip
-    others = [answer.info for id_, answer in case.answers.items() if id_ not in unread]
+    others = [answer.info for id_, answer in poll.answers.items() if id_ not in unread]
     if not unread or not any(
         info.get("aof_enabled") == "0" or number(info.get("rdb_saves", "")) for info in others
     ):
@@ -525,7 +545,7 @@ def _began_empty(info: Mapping[str, str], count: int) -> bool:
         if not count:
             return size < written + COPIED_BYTES
         # Commands can be twice as long in the file, because relative expiry times become absolute.
-        if not _read_no_log(info) or size >= 2 * written + COPIED_BYTES:
+        if not _started_without_aof(info) or size >= 2 * written + COPIED_BYTES:
             return False
     changes = number(info.get("rdb_changes_since_last_save", ""))
     return not count or loaded == "0" or (loaded is None and count <= changes)

@@ -10,19 +10,19 @@ from msgspec.structs import replace
 from cluster.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import (
-    Keys,
-    Lacking,
+    KeyCount,
     Loss,
-    all_blank,
-    copy_snapshots,
+    MissingKeys,
+    check_all_empty,
+    check_lost_keys,
+    check_recoverable_keys,
+    check_unreplicated_writes,
     fullest_replica,
-    keys_of,
-    lost_keys,
     masters_with_old_keys,
     masters_without_keys,
-    rescue_finding,
-    savable_keys,
-    unsent_writes,
+    parse_key_count,
+    snapshot_advice,
+    takeover_finding,
     with_unexpired_keys,
 )
 from tui.engines.redis.replies import (
@@ -36,7 +36,7 @@ from tui.engines.redis.slots import (
 )
 from tui.view.format import counted
 
-LOSS_TOLD_US: Final = 3_600_000_000
+LOSS_REPORTED_US: Final = 3_600_000_000
 """How long a loss of keys is reported, unless the keys return."""
 
 
@@ -44,7 +44,7 @@ class LossTracker:
     """Compares the key counts of successive polls, and reports the keys that masters have lost."""
 
     def __init__(self) -> None:
-        self._keys: dict[str, Keys] = {}
+        self._keys: dict[str, KeyCount] = {}
         self._losses: dict[str, Loss] = {}
         self._masters: dict[str, tuple[str, tuple[SlotRange, ...]]] = {}
         """The master of each replica, and that master's slots."""
@@ -53,73 +53,75 @@ class LossTracker:
     def _track_restart(self, answer: RedisNodeAnswers, at: int) -> None:
         """Record a node's key count, and the keys that it lost if it has restarted."""
         info, id_ = answer.info, answer.id
-        keys = keys_of(info, at)
+        keys = parse_key_count(info, at)
         if keys is not None:
             before = self._keys.get(id_)
             if before is not None and before.run_id == keys.run_id:
-                keys = keys._replace(began=before.began)
+                keys = keys._replace(started_at=before.started_at)
             if before is not None and before.run_id != keys.run_id and answer.own.slots:
                 before = with_unexpired_keys(before, info, at)
-                lost = before.lasting - keys.count
+                lost = before.persistent - keys.count
                 reported = self._losses.get(id_)
                 if reported is not None and reported.before >= before.count:  # Another restart.
-                    self._losses[id_] = reported._replace(left=keys.count)
-                elif lost > 0 and (not keys.count or 10 * lost >= before.lasting):
-                    self._losses[id_] = Loss(before.count, before.lasting, keys.count, at)
+                    self._losses[id_] = reported._replace(remaining=keys.count)
+                elif lost > 0 and (not keys.count or 10 * lost >= before.persistent):
+                    self._losses[id_] = Loss(before.count, before.persistent, keys.count, at)
             self._keys[id_] = keys
 
-    def _track_promotion(self, answer: RedisNodeAnswers, case: PollResult) -> None:
+    def _track_promotion(self, answer: RedisNodeAnswers, poll: PollResult) -> None:
         """Record how many keys were lost when a replica was promoted to master. The key counts of
         the two nodes can differ by a few writes because of timing.
         """
         id_, own = answer.id, answer.own
-        if own.master in case.lines and case.lines[own.master].slots:
-            self._masters[id_] = own.master, case.lines[own.master].slots
+        if own.master in poll.lines and poll.lines[own.master].slots:
+            self._masters[id_] = own.master, poll.lines[own.master].slots
         if own.master or not own.slots:
             return
         led, slots = self._masters.pop(id_, ("", ()))
         if own.slots == slots and led in self._keys and id_ in self._keys:
             had, count = self._keys[led], self._keys[id_].count
-            if had.lasting - count >= max(FEW_KEYS, had.lasting // 10):
-                self._losses[id_] = Loss(had.count, had.lasting, count, case.at, led)
+            if had.persistent - count >= max(FEW_KEYS, had.persistent // 10):
+                self._losses[id_] = Loss(had.count, had.persistent, count, poll.at, led)
 
-    def check(self, case: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
-        for answer in case.answers.values():
-            self._track_restart(answer, case.at)
-            self._track_promotion(answer, case)
-        lacking: list[Lacking] = []
+    def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
+        for answer in poll.answers.values():
+            self._track_restart(answer, poll.at)
+            self._track_promotion(answer, poll)
+        lacking: list[MissingKeys] = []
         left = 0
         for id_, loss in list(self._losses.items()):
             now = self._keys[id_].count
-            master = case.answers[id_].own.master if id_ in case.answers else ""
+            master = poll.answers[id_].own.master if id_ in poll.answers else ""
             if master in self._keys:  # Its former replica was promoted manually.
                 now = max(now, self._keys[master].count)
-            is_reported = master in self._losses and self._losses[master].led == id_
-            if is_reported or now >= loss.lasting or case.at - loss.at > LOSS_TOLD_US:
+            is_reported = master in self._losses and self._losses[master].former_master == id_
+            if is_reported or now >= loss.persistent or poll.at - loss.at > LOSS_REPORTED_US:
                 del self._losses[id_]
                 continue
-            name = case.name(id_)
-            began = "took over" if loss.led else "restarted"
-            gone = loss.before - loss.left
-            replica, replica_keys = fullest_replica(case, self._keys, id_)
+            name = poll.name(id_)
+            began = "took over" if loss.former_master else "restarted"
+            gone = loss.before - loss.remaining
+            replica, replica_keys = fullest_replica(poll, self._keys, id_)
             if 2 * (replica_keys - now) >= gone:
                 impact = f"{name} {began} without {counted(gone, 'key')}"
-                alone = rescue_finding(case, impact, id_, replica, replica_keys, loss.at)
+                alone = takeover_finding(poll, impact, id_, replica, replica_keys, loss.at)
             else:
-                replica, alone = "", _loss_finding(case, id_, loss)
-                left += loss.left
+                replica, alone = "", _loss_finding(poll, id_, loss)
+                left += loss.remaining
             # Wait until both nodes have been counted again.
-            lasts = LASTS_US // 2 if loss.led else 0
-            lacking.append(Lacking(id_, gone, replica, alone, began, lasts))
-        lacking += masters_with_old_keys(case, self._keys, self._losses.keys())
-        without, emptied = masters_without_keys(case, self._keys, self._losses.keys())
+            lasts = LASTS_US // 2 if loss.former_master else 0
+            lacking.append(MissingKeys(id_, gone, replica, alone, began, lasts))
+        lacking += masters_with_old_keys(poll, self._keys, self._losses.keys())
+        without, emptied = masters_without_keys(poll, self._keys, self._losses.keys())
         lacking += without
-        yield from savable_keys(case, [item for item in lacking if item.replica])
-        yield from lost_keys(case, [item for item in lacking if not item.replica], left)
+        yield from check_recoverable_keys(poll, [item for item in lacking if item.replica])
+        yield from check_lost_keys(poll, [item for item in lacking if not item.replica], left)
         yield from emptied
-        yield from self._unreplicated.check(case, {loss.led for loss in self._losses.values()})
+        yield from self._unreplicated.check(
+            poll, {loss.former_master for loss in self._losses.values()}
+        )
         if not (lacking or emptied):
-            yield from all_blank(case, self._keys, first_poll_at)
+            yield from check_all_empty(poll, self._keys, first_poll_at)
 
 
 class _UnreplicatedWrites:
@@ -131,39 +133,39 @@ class _UnreplicatedWrites:
         self._finding: Finding | None = None
 
     def check(
-        self, case: PollResult, already_reported: Collection[str]
+        self, poll: PollResult, already_reported: Collection[str]
     ) -> Iterator[CandidateFinding]:
-        finding = next(unsent_writes(case, already_reported), None)
+        finding = next(check_unreplicated_writes(poll, already_reported), None)
         if finding is not None:
-            since = self._finding.since if self._finding is not None else case.at
-            self._finding = replace(finding.trouble, since=since)
+            since = self._finding.since if self._finding is not None else poll.at
+            self._finding = replace(finding.finding, since=since)
             yield finding
         elif (old := self._finding) is not None:
             # Their lost keys are reported by count instead.
-            is_reported = not {*case.named(already_reported)}.isdisjoint(old.nodes)
-            if is_reported or case.at - old.since > LOSS_TOLD_US:
+            is_reported = not {*poll.names_of(already_reported)}.isdisjoint(old.nodes)
+            if is_reported or poll.at - old.since > LOSS_REPORTED_US:
                 self._finding = None
-            elif not any(case.dead(id_) for id_ in case.heirs):
+            elif not any(poll.is_dead(id_) for id_ in poll.successors):
                 yield CandidateFinding(replace(old, next_step="", must_start=(), outlook=""))
 
 
-def _loss_finding(case: PollResult, id_: str, loss: Loss) -> Finding:
+def _loss_finding(poll: PollResult, id_: str, loss: Loss) -> Finding:
     """Build a data loss finding for a master. The missing keys don't exist on any replica either."""
-    name, gone = case.name(id_), loss.before - loss.left
+    name, gone = poll.name(id_), loss.before - loss.remaining
     impact = f"{counted(gone, 'key')} {'is' if gone == 1 else 'are'} lost"
-    if not loss.led:
-        short = f"{name} restarted with {loss.left:,} keys"
+    if not loss.former_master:
+        short = f"{name} restarted with {loss.remaining:,} keys"
         return Finding(
             "data-lost", impact, f"{short}, down from {loss.before:,}", (name,), loss.at,
-            next_step=copy_snapshots(case, [id_]), short_cause=short, subcode="lost-in-restart",
+            next_step=snapshot_advice(poll, [id_]), short_cause=short, subcode="lost-in-restart",
         )  # fmt: skip
-    led = case.name(loss.led)
-    short = f"{name} took over with {loss.left:,} keys"
+    led = poll.name(loss.former_master)
+    short = f"{name} took over with {loss.remaining:,} keys"
     finding = Finding(
         "data-lost", impact, f"{short}, but {led} had {loss.before:,}", (name,), loss.at,
         short_cause=short, subcode="lost-in-failover",
     )  # fmt: skip
-    if not case.dead(loss.led):
+    if not poll.is_dead(loss.former_master):
         return finding
     return replace(
         finding,

@@ -36,61 +36,61 @@ class MigrationTracker:
         self._migrate_calls: dict[str, tuple[int, int]] = {}
         """For each master, its number of MIGRATE calls and the time at which that last changed."""
 
-    def check(self, case: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
+    def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
         """Record the MIGRATE calls of one poll, and report each migration."""
-        for id_, answer in case.answers.items():
+        for id_, answer in poll.answers.items():
             stats = answer.info.get("cmdstat_migrate", "")
             count = number(stats.removeprefix("calls=").partition(",")[0])
             if id_ not in self._migrate_calls or self._migrate_calls[id_][0] != count:
-                self._migrate_calls[id_] = count, case.at
+                self._migrate_calls[id_] = count, poll.at
         giving, taking = (
-            [id_ for id_, answer in case.answers.items() if number(answer.info.get(buffer, ""))]
+            [id_ for id_, answer in poll.answers.items() if number(answer.info.get(buffer, ""))]
             for buffer in ("mem_cluster_slot_export", "mem_cluster_slot_import")
         )
         if giving and taking:
-            names = case.named(giving), case.named(taking)
+            names = poll.names_of(giving), poll.names_of(taking)
             impact = f"Slots are migrating from {joined(names[0])} to {joined(names[1])}"
             nodes = (*names[0], *names[1])
             yield CandidateFinding(
                 Finding("slots-moving", impact, "", nodes, alarm=False, subcode="atomic")
             )
         ends: dict[tuple[str, str], dict[int, set[str]]] = {}
-        for answer in case.answers.values():
+        for answer in poll.answers.values():
             for slot, direction, peer in answer.own.open:
                 pair = (answer.id, peer) if direction == "to" else (peer, answer.id)
                 ends.setdefault(pair, {}).setdefault(slot, set()).add(answer.id)
         # Between two slots, none is open and the tables differ briefly. They also differ after a
         # failover, but then the old master has no slots.
-        for source, target in sorted(case.slots.handed.difference(ends)):
-            if source in case.answers and case.answers[source].own.slots:
-                names = case.name(source), case.name(target)
+        for source, target in sorted(poll.slots.transfers.difference(ends)):
+            if source in poll.answers and poll.answers[source].own.slots:
+                names = poll.name(source), poll.name(target)
                 impact = f"Slots are migrating from {names[0]} to {names[1]}"
                 yield CandidateFinding(
                     Finding("slots-moving", impact, "", names, alarm=False, subcode="between-slots")
                 )
         for (source, target), slots in sorted(ends.items()):
-            responding = {id_ for id_ in (source, target) if id_ in case.answers}
+            responding = {id_ for id_ in (source, target) if id_ in poll.answers}
             half = [slot for slot, open_at in slots.items() if open_at != responding]
-            names = case.name(source), case.name(target)
+            names = poll.name(source), poll.name(target)
             ranges = ranges_of(sorted(slots))
             moved_at = self._migrate_calls.get(source, (0, first_poll_at))[1]
             reported = source in responding and any(
-                n.startswith("cmdstat_") for n in case.answers[source].info
+                n.startswith("cmdstat_") for n in poll.answers[source].info
             )
             stuck = Finding(
                 "move-stuck",
                 f"{slots_and_verb(ranges, 'is', 'are')} stuck in migration",
                 f"no keys are moving from {names[0]} to {names[1]}",
                 names,
-                next_step=f"run {_repair_command(case)}",
+                next_step=f"run {_repair_command(poll)}",
                 short_cause="no keys are moving",
                 subcode="half-open" if half else "idle",
             )
-            idle = moved_at <= first_poll_at or case.at - moved_at >= LASTS_US
+            idle = moved_at <= first_poll_at or poll.at - moved_at >= LASTS_US
             limit_us = LASTS_US if half or reported else PACE_UNKNOWN_US
             if half or idle:
                 yield CandidateFinding(stuck, limit_us, min(slots))
-            if not half and case.at - moved_at < limit_us:
+            if not half and poll.at - moved_at < limit_us:
                 impact = (
                     f"{slots_and_verb(ranges, 'is', 'are')} migrating from {names[0]} to {names[1]}"
                 )
@@ -107,12 +107,12 @@ class MigrationTracker:
                 yield CandidateFinding(finding)
 
 
-def _repair_command(case: PollResult) -> str:
+def _repair_command(poll: PollResult) -> str:
     """Return the `redis-cli --cluster fix` command to recommend.
 
     The command uses the address of a node that knows all masters. If it ran against any other node,
     it would delete keys.
     """
-    knowing = [a.id for a in case.answers.values() if not lacking_slots(case, a)]
-    addresses = [case.places[id_] for id_ in knowing if id_ in case.places]
+    knowing = [a.id for a in poll.answers.values() if not lacking_slots(poll, a)]
+    addresses = [poll.addresses[id_] for id_ in knowing if id_ in poll.addresses]
     return f"redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"

@@ -9,9 +9,7 @@ from msgspec.structs import replace
 
 from cluster.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.health.data_loss import (
-    keys_of,
-)
+from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import (
     calls,
     denied_calls,
@@ -30,11 +28,11 @@ one-shot command can need a second to see the first blocked write.
 """
 REFUSED_US: Final = 10_000_000
 """How long a master is reported as rejecting writes after its last rejection."""
-WANTED: Final = "min-replicas-to-write"
+MIN_REPLICAS: Final = "min-replicas-to-write"
 """The setting that is stored beside the `INFO` fields. `INFO` has only the number of good replicas,
 not the required number.
 """
-DENIED_LEAST: Final = 10
+DENIED_MIN: Final = 10
 """Number of NOPERM errors, without any successful command, that indicates a problem for all
 clients.
 """
@@ -63,25 +61,25 @@ class PermissionErrors:
         had_served, had_denied, since = self.counts.get(id_, (served, denied, at))
         if served > had_served:
             self._denied_at.pop(id_, None)
-        elif denied >= had_denied + DENIED_LEAST:
+        elif denied >= had_denied + DENIED_MIN:
             self._denied_at[id_] = at
         elif at - since < REFUSED_US:
             self.counts[id_] = had_served, had_denied, since
             return
         self.counts[id_] = served, denied, at
 
-    def check(self, case: PollResult) -> Iterator[CandidateFinding]:
-        for id_, answer in case.answers.items():
+    def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
+        for id_, answer in poll.answers.items():
             if answer.own.slots and (denied := denied_calls(answer.info)):
                 served = sum(calls(name, value) for name, value in answer.info.items())
-                self._count_denied(id_, served, denied, case.at)
+                self._count_denied(id_, served, denied, poll.at)
         ids = [
             id_ for id_, at in self._denied_at.items()
-            if case.at - at < REFUSED_US and id_ in case.answers and case.slots.of(id_)
+            if poll.at - at < REFUSED_US and id_ in poll.answers and poll.slots.of(id_)
         ]  # fmt: skip
         if ids:
-            names = case.named(ids)
-            ranges = sorted(item for id_ in ids for item in case.slots.of(id_))
+            names = poll.names_of(ids)
+            ranges = sorted(item for id_ in ids for item in poll.slots.of(id_))
             impact = f"All queries for {slots_text(ranges)} are rejected (NOPERM)"
             finding = Finding(
                 "queries-refused", impact, "clients lack permission for their commands", tuple(names),
@@ -99,36 +97,36 @@ class WriteErrors:
         self._rejected_at: dict[tuple[str, str], int] = {}
         """The time at which each master last rejected a write with each error."""
 
-    def check(self, case: PollResult) -> Iterator[CandidateFinding]:
+    def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         refusing: dict[str, str] = {}
         errors: set[str] = set()
         doubtful: list[str] = []
-        for id_, answer in case.answers.items():
+        for id_, answer in poll.answers.items():
             counts = {error: _error_count(answer.info, error) for error in REFUSALS}
             for error, count in self.counts.get(id_, counts).items():
                 if counts[error] > count:
-                    self._rejected_at[id_, error] = case.at
+                    self._rejected_at[id_, error] = poll.at
             self.counts[id_] = counts
-            if not answer.own.slots or answer.refuses_all or not case.slots.of(id_):
+            if not answer.own.slots or answer.refuses_all or not poll.slots.of(id_):
                 continue
-            error, cause = refused_writes(answer.info)
+            error, cause = write_error(answer.info)
             for recent_error in REFUSALS if not error else ():
-                if case.at - self._rejected_at.get((id_, recent_error), -REFUSED_US) < REFUSED_US:
+                if poll.at - self._rejected_at.get((id_, recent_error), -REFUSED_US) < REFUSED_US:
                     error, cause = recent_error, REFUSALS[recent_error]
             if error in REFUSALS:
-                refusing[id_] = f"{case.name(id_)} {cause} ({error})"
+                refusing[id_] = f"{poll.name(id_)} {cause} ({error})"
                 errors.add(error)
             elif error:
                 doubtful.append(id_)
         if refusing:
-            ranges = sorted(item for id_ in refusing for item in case.slots.of(id_))
+            ranges = sorted(item for id_ in refusing for item in poll.slots.of(id_))
             impact = f"Writes to {slots_text(ranges)} fail"
-            nodes = tuple(case.named(refusing))
+            nodes = tuple(poll.names_of(refusing))
             # The `INFO` of a newly promoted replica can be outdated.
             lasts = LASTS_US if errors == {"READONLY"} else 0
             causes = list(refusing.values())
             if len(causes) == 1 and errors == {"OOM"}:
-                used, limit = _memory(case.answers[next(iter(refusing))].info)
+                used, limit = _memory_usage(poll.answers[next(iter(refusing))].info)
                 causes.append(f"it uses {size(used)} of {size(limit)}")
             finding = Finding(
                 "writes-refused", impact, ", ".join(causes), nodes,
@@ -136,9 +134,9 @@ class WriteErrors:
             )  # fmt: skip
             yield CandidateFinding(finding, lasts)
         for id_ in doubtful:
-            name = case.name(id_)
+            name = poll.name(id_)
             short = "writes fail by default"
-            cause = f"by default, it then rejects writes to {slots_text(case.slots.of(id_))}"
+            cause = f"by default, it then rejects writes to {slots_text(poll.slots.of(id_))}"
             impact = f"{name} cannot save to disk"
             finding = Finding(
                 "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed"
@@ -150,21 +148,21 @@ def _error_count(info: Mapping[str, str], error: str) -> int:
     return number(info.get(f"errorstat_{error}", "").removeprefix("count="))
 
 
-def _memory(info: Mapping[str, str]) -> tuple[int, int]:
+def _memory_usage(info: Mapping[str, str]) -> tuple[int, int]:
     """Return the memory that counts toward the limit, and `maxmemory`, in bytes."""
     used = number(info.get("used_memory", "")) - number(info.get("mem_not_counted_for_evict", ""))
     return used, number(info.get("maxmemory", ""))
 
 
-def _evictable(info: Mapping[str, str]) -> bool:
+def _can_evict(info: Mapping[str, str]) -> bool:
     """Return whether a full master can evict keys. If its keys aren't reported, assume that it can."""
-    keys, policy = keys_of(info, 0), info.get("maxmemory_policy", "")
+    keys, policy = parse_key_count(info, 0), info.get("maxmemory_policy", "")
     if policy == "noeviction" or keys is None:
         return policy != "noeviction"
-    return keys.count > (keys.lasting if policy.startswith("volatile") else 0)
+    return keys.count > (keys.persistent if policy.startswith("volatile") else 0)
 
 
-def refused_writes(info: Mapping[str, str]) -> tuple[str, str]:
+def write_error(info: Mapping[str, str]) -> tuple[str, str]:
     """Return the error with which a master rejects writes and its cause, or two empty strings.
 
     The pseudo-error SAVE means that the last save failed, and that it is unknown whether writes are
@@ -174,10 +172,10 @@ def refused_writes(info: Mapping[str, str]) -> tuple[str, str]:
         return "MISCONF", "cannot write its append-only file"
     if info.get("rdb_last_bgsave_status", "ok") != "ok":
         return ("MISCONF", REFUSALS["MISCONF"]) if _error_count(info, "MISCONF") else ("SAVE", "")
-    used, limit = _memory(info)
-    if limit and used > limit and not _evictable(info):
+    used, limit = _memory_usage(info)
+    if limit and used > limit and not _can_evict(info):
         return "OOM", REFUSALS["OOM"]
-    good, wanted = info.get("min_slaves_good_slaves", ""), number(info.get(WANTED, ""))
+    good, wanted = info.get("min_slaves_good_slaves", ""), number(info.get(MIN_REPLICAS, ""))
     if good == "0":
         return "NOREPLICAS", "has no good replica"
     if good.isdigit() and number(good) < wanted:
@@ -187,16 +185,16 @@ def refused_writes(info: Mapping[str, str]) -> tuple[str, str]:
     return "", ""
 
 
-def check_paused_writes(case: PollResult) -> Iterator[CandidateFinding]:
+def check_paused_writes(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report masters that serve reads but have paused writes. A failover also does so briefly."""
     by_reason: dict[str, list[str]] = {}
-    for id_, answer in case.answers.items():
+    for id_, answer in poll.answers.items():
         paused = answer.info.get("paused_actions", "none") != "none"
-        if paused and not answer.refuses_all and case.slots.of(id_):
+        if paused and not answer.refuses_all and poll.slots.of(id_):
             by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(id_)
     for reason, ids in by_reason.items():
-        names = case.named(ids)
-        ranges = sorted(item for id_ in ids for item in case.slots.of(id_))
+        names = poll.names_of(ids)
+        ranges = sorted(item for id_ in ids for item in poll.slots.of(id_))
         impact = f"Writes to {slots_text(ranges)} are paused"
         cause = f"{reason.replace('_', ' ')} on {joined(names)}"
         finding = Finding("writes-refused", impact, cause, tuple(names), subcode="paused")

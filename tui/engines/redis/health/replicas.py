@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.health.queries import fallen_clauses
+from tui.engines.redis.health.queries import down_node_clauses
 from tui.engines.redis.replies import (
     NodesLine,
     number,
@@ -27,7 +27,7 @@ LINK_DOWN_S: Final = 5
 """A replica that has been disconnected for longer than this no longer counts as a copy."""
 
 
-def without_link(answer: RedisNodeAnswers) -> bool | None:
+def is_link_down(answer: RedisNodeAnswers) -> bool | None:
     """Return whether a replica receives nothing from its master, or None if it is too early to say.
 
     Redis reports no downtime for a link that was never up.
@@ -45,15 +45,15 @@ def without_link(answer: RedisNodeAnswers) -> bool | None:
     return True if number(info.get("uptime_in_seconds", "")) >= 2 * LINK_DOWN_S else None
 
 
-def _listed(case: PollResult, master: str, replica: NodesLine) -> bool:
+def _is_listed_by_master(poll: PollResult, master: str, replica: NodesLine) -> bool:
     """Return whether a master lists a replica as connected, even if its initial sync is pending."""
-    info = case.answers[master].info if master in case.answers else {}
+    info = poll.answers[master].info if master in poll.answers else {}
     listed = (value for name, value in info.items() if re.fullmatch(r"slave\d+", name))
     return any(f",port={replica.port}," in value for value in listed)
 
 
 def _stalled_replicas(
-    case: PollResult, master: str, replicas: Iterable[NodesLine]
+    poll: PollResult, master: str, replicas: Iterable[NodesLine]
 ) -> tuple[list[str], bool]:
     """Return the running replicas that receive no data from their master. The second return value
     is true if the diagnosis is still uncertain.
@@ -61,14 +61,14 @@ def _stalled_replicas(
     stalled: list[str] = []
     uncertain = False
     for replica in replicas:
-        answer = case.answers.get(replica.id)
+        answer = poll.answers.get(replica.id)
         if answer is None:
-            reported = case.answers[master].info if master in case.answers else {}
+            reported = poll.answers[master].info if master in poll.answers else {}
             broken = reported.get("connected_slaves") == "0"
             uncertain |= broken
         else:
-            link = without_link(answer)
-            if link is not False and _listed(case, master, replica):
+            link = is_link_down(answer)
+            if link is not False and _is_listed_by_master(poll, master, replica):
                 link = False  # Its master is preparing the sync.
             broken, uncertain = link is not False, uncertain or link is None
         if broken:
@@ -76,28 +76,28 @@ def _stalled_replicas(
     return stalled, uncertain
 
 
-def _all_promoted(case: PollResult) -> Iterator[CandidateFinding]:
+def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report newly promoted masters that have no replica. This check covers failovers in which the
     previous master is unknown.
     """
-    fallen = [
-        line.id for line in case.lines.values()
-        if case.dead(line.id) and not line.master and not line.slots and line.id not in case.heirs
+    dead_masters = [
+        line.id for line in poll.lines.values()
+        if poll.is_dead(line.id) and not line.master and not line.slots and line.id not in poll.successors
     ]  # fmt: skip
     promoted = [
-        master.id for master in case.masters
-        if master.id in case.answers and master.id not in case.heirs.values()
-        and not case.replicas(master.id)
-        and number(case.answers[master.id].info.get("second_repl_offset", "")) > 0
+        master.id for master in poll.masters
+        if master.id in poll.answers and master.id not in poll.successors.values()
+        and not poll.replicas(master.id)
+        and number(poll.answers[master.id].info.get("second_repl_offset", "")) > 0
     ]  # fmt: skip
-    if not fallen or not promoted:
+    if not dead_masters or not promoted:
         return
-    ranges = sorted(item for id_ in promoted for item in case.slots.of(id_))
+    ranges = sorted(item for id_ in promoted for item in poll.slots.of(id_))
     impact = f"{slots_and_verb(ranges, 'has', 'have')} one copy left"
-    count_text = len(fallen) > 1
-    causes = fallen_clauses(case, fallen)
+    count_text = len(dead_masters) > 1
+    causes = down_node_clauses(poll, dead_masters)
     cause = f"{', '.join(causes)}, {'their replicas' if count_text else 'its replica'} took over"
-    nodes = (*case.named(promoted), *case.named(fallen))
+    nodes = (*poll.names_of(promoted), *poll.names_of(dead_masters))
     yield CandidateFinding(
         Finding(
             "copies-missing", impact, cause, nodes, short_cause=causes[0], subcode="all-promoted"
@@ -105,100 +105,113 @@ def _all_promoted(case: PollResult) -> Iterator[CandidateFinding]:
     )
 
 
-def _promoted(case: PollResult, master: str, fallen: list[str]) -> bool:
-    """Return whether there is evidence that a master replaced one of the dead masters in `fallen`.
-    The result of `heirs_of` isn't enough, because it can be a guess.
+def _was_promoted(poll: PollResult, master: str, dead_masters: list[str]) -> bool:
+    """Return whether there is evidence that a master replaced one of the dead masters in `dead_masters`.
+    The result of `find_successors` isn't enough, because it can be a guess.
     """
-    info = case.answers[master].info if master in case.answers else {}
-    return case.copied.get(master) in fallen or number(info.get("second_repl_offset", "")) > 0
+    info = poll.answers[master].info if master in poll.answers else {}
+    return (
+        poll.former_masters.get(master) in dead_masters
+        or number(info.get("second_repl_offset", "")) > 0
+    )
 
 
-def _guessed(case: PollResult) -> set[str]:
+def _masters_with_guessed_successor(poll: PollResult) -> set[str]:
     """Return the dead masters whose replacement is not known for certain. For these masters,
-    `heirs_of` guessed the replacement from the order of events.
+    `find_successors` guessed the replacement from the order of events.
     """
-    masters = {old for old, heir in case.heirs.items() if case.copied.get(heir) != old}
+    masters = {
+        old
+        for old, successor in poll.successors.items()
+        if poll.former_masters.get(successor) != old
+    }
     return masters if len(masters) > 1 else set()
 
 
 def _merged_finding(
-    case: PollResult, heirs: list[str], fallen: set[str]
+    poll: PollResult, successors: list[str], dead_masters: set[str]
 ) -> Iterator[CandidateFinding]:
-    """Report the promoted masters that have no replica, combined into one finding. `fallen`
+    """Report the promoted masters that have no replica, combined into one finding. `dead_masters`
     contains the dead masters that they replaced.
     """
-    if not heirs:
+    if not successors:
         return
-    names = case.named(heirs)
-    impact = f"{slots_and_verb(sorted(item for id_ in heirs for item in case.slots.of(id_)), 'has', 'have')} one copy left"
-    now = f"{'has' if len(heirs) == 1 else 'have'} no other replica"
+    names = poll.names_of(successors)
+    impact = f"{slots_and_verb(sorted(item for id_ in successors for item in poll.slots.of(id_)), 'has', 'have')} one copy left"
+    now = f"{'has' if len(successors) == 1 else 'have'} no other replica"
     subcode = "several-without-replica"
-    if len(heirs) == len(fallen) and all(_promoted(case, heir, []) for heir in heirs):
+    if len(successors) == len(dead_masters) and all(
+        _was_promoted(poll, successor, []) for successor in successors
+    ):
         now, subcode = "took over", "several-promoted"
-    causes = fallen_clauses(case, fallen)
+    causes = down_node_clauses(poll, dead_masters)
     cause = f"{', '.join(causes)}, {joined(names)} {now}"
-    nodes = (*names, *case.named(fallen))
+    nodes = (*names, *poll.names_of(dead_masters))
     yield CandidateFinding(
         Finding("copies-missing", impact, cause, nodes, short_cause=causes[0], subcode=subcode)
     )
 
 
-def check_replicas(case: PollResult, looping: Collection[str]) -> Iterator[CandidateFinding]:
+def check_replicas(
+    poll: PollResult, resyncing_masters: Collection[str]
+) -> Iterator[CandidateFinding]:
     """Report masters that have lost working replicas. A master that never had a working replica
     isn't reported.
 
-    `looping` contains the IDs of the masters that are already reported because of a full sync loop.
+    `resyncing_masters` contains the IDs of the masters that are already reported because of a full sync loop.
     """
-    yield from _all_promoted(case)
-    guessed, alone = _guessed(case), list[str]()
-    for master in case.masters:
-        if case.dead(master.id) or master.id in case.lost or not case.slots.of(master.id):
+    yield from _check_promoted_masters(poll)
+    guessed, alone = _masters_with_guessed_successor(poll), list[str]()
+    for master in poll.masters:
+        if poll.is_dead(master.id) or master.id in poll.outages or not poll.slots.of(master.id):
             continue
-        replicas = case.replicas(master.id)
-        fallen = [old for old, new in case.heirs.items() if new == master.id]
-        dead = [r.id for r in replicas if case.dead(r.id)]
-        ended = {r.id: case.lost[r.id] for r in replicas if r.id in case.lost and r.id not in dead}
+        replicas = poll.replicas(master.id)
+        dead_masters = [old for old, new in poll.successors.items() if new == master.id]
+        dead = [r.id for r in replicas if poll.is_dead(r.id)]
+        ended = {
+            r.id: poll.outages[r.id] for r in replicas if r.id in poll.outages and r.id not in dead
+        }
         up = [r for r in replicas if r.id not in dead and r.id not in ended]
-        stalled, uncertain = _stalled_replicas(case, master.id, up)
+        stalled, uncertain = _stalled_replicas(poll, master.id, up)
         left = 1 + len(replicas) - len(dead) - len(ended) - len(stalled)
-        had = 1 + len(replicas) + len(fallen)
-        is_explained = master.id in looping and not (dead or fallen)
+        had = 1 + len(replicas) + len(dead_masters)
+        is_explained = master.id in resyncing_masters and not (dead or dead_masters)
         if is_explained or left == had or not (stalled or left == 1):
             continue
-        if not (guessed.isdisjoint(fallen) or stalled or dead or ended):
+        if not (guessed.isdisjoint(dead_masters) or stalled or dead or ended):
             alone.append(master.id)
             continue
-        subject = slots_and_verb(case.slots.of(master.id), "has", "have")
-        name = case.name(master.id)
+        subject = slots_and_verb(poll.slots.of(master.id), "has", "have")
+        name = poll.name(master.id)
         impact = f"{subject} one copy left" if left == 1 else f"{subject} {left} of {had} copies"
         causes: list[str] = []
         subcodes: list[str] = []
         short = ""
         if stalled:
-            short = f"{joined(case.named(stalled))} {'is' if len(stalled) == 1 else 'are'} not replicating"
+            short = f"{joined(poll.names_of(stalled))} {'is' if len(stalled) == 1 else 'are'} not replicating"
             causes.append(f"{short} from {name}")
             subcodes.append("replica-link-down")
-        if fallen:
-            causes += fallen_clauses(case, fallen)
-            is_promoted = _promoted(case, master.id, fallen)
+        if dead_masters:
+            causes += down_node_clauses(poll, dead_masters)
+            is_promoted = _was_promoted(poll, master.id, dead_masters)
             if is_promoted:
                 causes.append(f"{name} took over its slots")
             elif not replicas:
                 causes.append(f"{name} has no other replica")
             subcodes.append("promoted" if is_promoted else "peer-dead")
         if dead:
-            causes += fallen_clauses(case, dead)
+            causes += down_node_clauses(poll, dead)
             subcodes.append("replica-dead")
         for id_, outage in ended.items():
-            causes.append(f"{case.name(id_)} {OUTAGE_TEXT[outage][0]}")
+            causes.append(f"{poll.name(id_)} {OUTAGE_TEXT[outage][0]}")
             subcodes.append(f"replica-{outage}")
-        if left == 1 and not stalled and not fallen:
+        if left == 1 and not stalled and not dead_masters:
             causes.append(f"{name} has no other replica")
-        nodes = (name, *case.named([*stalled, *dead, *ended, *fallen]))
+        nodes = (name, *poll.names_of([*stalled, *dead, *ended, *dead_masters]))
         step = CHECK_ANNOUNCED_PORT if "wrong-address" in ended.values() else ""
         finding = Finding(
             "copies-missing", impact, ", ".join(causes), nodes,
             next_step=step, short_cause=short or causes[0], subcode=subcodes[0],
         )  # fmt: skip
         yield CandidateFinding(finding, LASTS_US if uncertain else 0)
-    yield from _merged_finding(case, alone, guessed)
+    yield from _merged_finding(poll, alone, guessed)

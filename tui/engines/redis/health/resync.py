@@ -51,16 +51,16 @@ class ResyncLoops:
         self.looping: dict[str, list[str]] = {}
         """The replicas that are in a loop, by the ID of their master."""
 
-    def update(self, case: PollResult) -> None:
+    def update(self, poll: PollResult) -> None:
         """Record the state of each replication link in one poll, and update `looping`."""
         self.looping = {}
         self._episodes = {
             id_: episode
             for id_, episode in self._episodes.items()
-            if case.at - episode.down_at < STABLE_US
+            if poll.at - episode.down_at < STABLE_US
         }
-        for id_, replica in case.answers.items():
-            master = case.answers.get(replica.own.master)
+        for id_, replica in poll.answers.items():
+            master = poll.answers.get(replica.own.master)
             if master is None or not master.own.slots:
                 continue
             run_id, syncs = master.info.get("run_id", ""), number(master.info.get("sync_full", ""))
@@ -69,10 +69,10 @@ class ResyncLoops:
             if episode is None or episode.master_run_id != run_id:
                 if not is_down:
                     continue
-                episode = self._episodes[id_] = _Episode(run_id, syncs, case.at)
+                episode = self._episodes[id_] = _Episode(run_id, syncs, poll.at)
             if is_down:
-                episode.down_at = case.at
-                siblings = len(case.replicas(master.id)) - 1
+                episode.down_at = poll.at
+                siblings = len(poll.replicas(master.id)) - 1
                 attempts, observed = syncs - siblings, syncs - episode.first_count - siblings
                 if attempts >= ATTEMPTS_MIN and not episode.is_loop:
                     # The first rise can be the start of the replica's only attempt.
@@ -82,19 +82,19 @@ class ResyncLoops:
             if episode.is_loop:
                 self.looping.setdefault(master.id, []).append(id_)
 
-    def check(self, case: PollResult) -> Iterator[CandidateFinding]:
+    def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Yield a finding for each master whose replicas keep restarting a full sync.
 
         The findings are based on the last call to `update`.
         """
         for master, ids in self.looping.items():
-            name, replicas = case.name(master), case.named(ids)
+            name, replicas = poll.name(master), poll.names_of(ids)
             working = [
-                r for r in case.replicas(master)
-                if r.id not in ids and r.id not in case.lost and not case.dead(r.id)
+                r for r in poll.replicas(master)
+                if r.id not in ids and r.id not in poll.outages and not poll.is_dead(r.id)
             ]  # fmt: skip
-            copies = f"{1 + len(working)} of {1 + len(case.replicas(master))} copies"
-            subject = slots_and_verb(case.slots.of(master), "has", "have")
+            copies = f"{1 + len(working)} of {1 + len(poll.replicas(master))} copies"
+            subject = slots_and_verb(poll.slots.of(master), "has", "have")
             short = (
                 f"{joined(replicas)} {'keeps' if len(ids) == 1 else 'keep'} restarting a full sync"
             )

@@ -124,7 +124,7 @@ async def test_inspector_removes_only_its_own_name_from_rings_that_start_late(ap
         add = f"{RING}:add_node(carts, '{LEFTOVER}')"
         assert await node.does(", ".join((*map(new_ring, rings), add))) == "ok"
         poll = await until(adapter, lambda _: bool(adapter.trouble))
-        assert [finding.subcode for finding in poll.troubles] == ["joined-hash-ring"]
+        assert [finding.subcode for finding in poll.findings] == ["joined-hash-ring"]
         assert "remove_node" not in adapter.trouble
         assert await node.does(members()) == f"['{A}','{LEFTOVER}']"
         await node.until(members(rings[1]), f"['{A}']")
@@ -175,7 +175,7 @@ async def test_name_of_an_earlier_inspector_is_reported(application, monkeypatch
     monkeypatch.setattr("tui.engines.erlang.elixir.health.CONVERGES_US", 0)
     node = await application.node(A, new_ring(ring), f"{RING}:add_node({ring}, '{LEFTOVER}')")
     async with application.inspected(A) as adapter:
-        (finding,) = (await until(adapter, lambda poll: bool(poll.troubles))).troubles
+        (finding,) = (await until(adapter, lambda poll: bool(poll.findings))).findings
     assert (finding.subcode, finding.nodes) == ("ring-owner-inspector", (A,))
     assert f'HashRing.Managed.remove_node({shown}, :"{LEFTOVER}")' in finding.next_step
     assert await node.does(members(ring)) == f"['{A}','{LEFTOVER}']"
@@ -226,7 +226,7 @@ async def test_restarted_node_is_contacted_only_when_a_peer_confirms_its_boot(
         poll = await until(adapter, is_booting)
         assert poll.failures == {B: "would-harm"}
         assert await a.does(f"net_kernel:connect_node('{B}')") == "true"
-        await until(adapter, lambda p: any(f.subcode == "application-starting" for f in p.troubles))
+        await until(adapter, lambda p: any(f.subcode == "application-starting" for f in p.findings))
         assert await b.does(CONNECTIONS) == "[]"
         await b.does(f"{new_ring()}, boot ! finish")
         await until(adapter, lambda poll: B in poll.rows)
@@ -243,7 +243,7 @@ async def test_node_without_peers_is_left_again_while_its_boot_continues(applica
         await until(adapter, is_booting)
         assert await node.does(CONNECTIONS) == "[]"
         monkeypatch.setattr(boot, "READY_US", 0)
-        await until(adapter, lambda poll: any(finding.alarm for finding in poll.troubles))
+        await until(adapter, lambda poll: any(finding.alarm for finding in poll.findings))
         await node.until("nodes(hidden)", "[]")
         await node.does(f"{new_ring()}, boot ! finish")
         await until(adapter, lambda poll: A in poll.rows)

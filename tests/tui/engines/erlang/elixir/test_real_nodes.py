@@ -34,7 +34,7 @@ def subcodes(poll):
 
 
 async def first_alarm(shop):
-    return (await until(shop.adapter, lambda poll: bool(subcodes(poll)))).troubles[0]
+    return (await until(shop.adapter, lambda poll: bool(subcodes(poll)))).findings[0]
 
 
 def suggested_command(finding):

@@ -59,7 +59,7 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
         poll = await until(adapter, matches)
         if state and os.environ.get("RECORD_RABBITMQ"):
             await record(brokers, state, [name for name in NAMES if name not in poll.silent])
-        return poll.troubles[0] if subcodes else None
+        return poll.findings[0] if subcodes else None
 
     async def follow_advice(finding):
         command = re.search(r"rabbitmq(ctl|-\w+) -n .*", finding.next_step)
@@ -81,7 +81,7 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
         for name in (MQ2, MQ3):
             await brokers.evaluate(name, "rabbit:stop()")
         await expect("no-queue-majority", "stopped", state="two_stopped")
-        await follow_advice((await adapter.look(0)).troubles[1])
+        await follow_advice((await adapter.look(0)).findings[1])
         await expect()
 
         await brokers.cut_off(MQ3)

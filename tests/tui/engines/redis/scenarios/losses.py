@@ -79,8 +79,8 @@ async def all_masters_restart_empty(session: Session) -> None:
 @scenario(half=(506,), nearly_all=(980,))
 async def replica_takes_over_with_fewer_keys(session: Session, kept: int) -> None:
     cluster = play(session, "all_filled", 23102)
-    heir = cluster.answers["127.0.0.1:23104"].info
-    heir["db0"] = f"keys={kept},expires=0"
+    successor = cluster.answers["127.0.0.1:23104"].info
+    successor["db0"] = f"keys={kept},expires=0"
     await cluster.look(2)
     del cluster.answers["127.0.0.1:23101"]
     for answers in cluster.answers.values():
@@ -89,7 +89,7 @@ async def replica_takes_over_with_fewer_keys(session: Session, kept: int) -> Non
         nodes = re.sub(r"(:23104@\d+ \S*)slave \S+ (.*)", r"\1master - \2 0-5460", nodes)
         answers.nodes = nodes.splitlines()
     await cluster.look(3)
-    heir["db0"] = "keys=1005,expires=0"
+    successor["db0"] = "keys=1005,expires=0"
     await cluster.look(1)
 
 
@@ -114,11 +114,13 @@ async def replica_took_over_behind(session: Session, ahead: int) -> None:
     cluster.shards = [["slots", [], "nodes", [node]]]
     await cluster.look()
     if ahead:
-        heir = next(
+        successor = next(
             n.split()[0] for n in cluster.answers["127.0.0.1:23102"].nodes if ":23104@" in n
         )
         for answers in cluster.answers.values():
-            answers.nodes = [n.replace("master,fail -", f"slave {heir}") for n in answers.nodes]
+            answers.nodes = [
+                n.replace("master,fail -", f"slave {successor}") for n in answers.nodes
+            ]
         await cluster.look(1)
 
 
