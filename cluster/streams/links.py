@@ -1,4 +1,11 @@
-"""The two ends of a link between pipeline stages."""
+"""The two ends of a link between pipeline stages.
+
+The receiving end (`Inlet`) requests items, and the sending end (`Outlet`) never exceeds
+that demand. Both keep running totals, from which the sender computes its losses. On a new link, the
+loss is the items that were sent but not received. If the receiver dies, the loss is the items that
+it isn't known to have forwarded, which can overcount. Every loss is counted as long as the sender
+is running. Acknowledging each item instead would double the number of messages.
+"""
 
 from __future__ import annotations
 

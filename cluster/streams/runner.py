@@ -1,4 +1,16 @@
-"""Execution of pipeline stages on one node."""
+"""Execution of pipeline stages on one node, and the flow of demand and items between stages.
+
+Any node can declare a pipeline and announces it to all members. Each node runs the stages that are
+assigned to it. A stage sends `FlowDemand` upstream and `FlowItems` downstream, and repeats its
+demand every `look_period_us` to recover from lost messages.
+
+If items are missing, a connection breaks or the upstream node restarts, the stage opens a new
+*link* with no outstanding demand. The demand of a dead stage is therefore discarded. Items are sent
+at most once, so items on a broken link are lost and counted.
+
+Stages don't move between nodes. While a stage's node is down, items wait, accumulate or are
+rejected upstream, depending on the pipeline's strategy.
+"""
 
 from __future__ import annotations
 

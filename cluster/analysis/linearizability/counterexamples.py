@@ -1,4 +1,15 @@
-"""Small counterexamples to linearizability."""
+"""Two functions find small counterexamples:
+
+- `find_contradiction` uses *zones* (Gibbons and Korach, "Testing Shared Memories", 1997, section
+  4). If a value has exactly one write, that write and its reads are adjacent in every valid order
+  and form a *cluster*. One cluster must precede another if any of its operations ended before any
+  of the other's began. Two clusters that must each precede the other are a contradiction. Without
+  deletes, an order exists if and only if there is no such pair. With deletes, the function can miss
+  a contradiction, but never reports a false one.
+- `shrink_counterexample` repeatedly removes reads, or writes together with all reads that might
+  have observed them, while the remainder has no valid order. Such a removal can't invalidate a
+  valid order, so the remainder proves that the full history has none.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,21 @@
-"""The search for a linearization."""
+"""The search for a linearization of the operations on one register.
+
+`find_order` implements the search of Wing and Gong ("Testing and Verifying Concurrent Objects",
+1993) with the memoization of Lowe ("Testing for linearizability", 2017). An operation can be placed
+next if no unplaced operation ended before it began. A search state consists of the placed
+operations and the register's value, and each state is visited at most once. These properties of
+registers prune the search without changing its result:
+
+- A read of the current value is placed as early as possible, because this excludes no order.
+- No write can be placed while an unplaced read needs the current value and no unplaced write
+  restores that value.
+- If no read needs the current value, a write whose value is never read is placed immediately. Any
+  valid order remains valid if the write is moved to this position.
+- If several writes of the same value (usually deletes) have an unknown outcome, only the one that
+  began first is tried.
+- A write that has an unknown outcome is omitted if its value is never read. If it is the only write
+  of a value that was read, it took effect before the first such read ended.
+"""
 
 from __future__ import annotations
 

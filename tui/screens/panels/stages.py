@@ -1,6 +1,6 @@
 """The stages of an incident as the screens present them: names, states, figures and explanations.
 
-All times come from the incident record (`cluster.analysis.incidents.stages`) without adjustment. Stages
+All times come from the incident record (`cluster.analysis.incidents.model`) without adjustment. Stages
 can therefore overlap, and a later stage can finish before an earlier one. In a network split, the stage
 Dead ends when the last node across the split has declared the subject dead.
 """
