@@ -30,8 +30,8 @@ def stand_ins(tmp_path_factory):
 async def shop(tmp_path, stand_ins, monkeypatch):
     """Two nodes and an adapter that confirms a problem after one second."""
     package = "tui.engines.erlang.elixir"
-    monkeypatch.setattr(f"{package}.health.CONVERGES_US", 1_000_000)
-    monkeypatch.setattr(f"{package}.health_processes.CALL_S", 1.0)
+    monkeypatch.setattr(f"{package}.health.checker.CONVERGES_US", 1_000_000)
+    monkeypatch.setattr(f"{package}.health.processes.CALL_S", 1.0)
     monkeypatch.setattr(f"{package}.node.CALL_S", 1.0)
     async with beams(tmp_path) as cluster:
         a, b = await asyncio.gather(
