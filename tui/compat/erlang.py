@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from cluster.membership.members import NodeId
-from tui.engines.erlang.calls import HORDE_NAMES, RemoteCall
 from tui.engines.erlang.dist.handshake import (
     epmd_timeout,
     parse_names_response,
@@ -13,6 +12,7 @@ from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.dist.transport import (
     parse_nodes,
 )
+from tui.engines.erlang.rpc.calls import HORDE_NAMES, RemoteCall
 
 
 def read_node_names(rest: str) -> list[NodeId]:

@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import NodeId
 from tui.engines.erlang.dist.handshake import ErlangError
-from tui.engines.erlang.health import READY_US, starting_application_finding
-from tui.engines.erlang.stopped_applications import pairs
+from tui.engines.erlang.health.checker import READY_US, starting_application_finding
+from tui.engines.erlang.readers.stopped_applications import pairs
 from tui.view.format import joined
 
 BOOT_WAIT_S: Final = 10.0

@@ -21,7 +21,11 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.membership.members import NodeId
-from tui.engines.erlang.calls import (
+from tui.engines.erlang.commands import Shell
+from tui.engines.erlang.dist.handshake import ErlangError
+from tui.engines.erlang.dist.terms import Atom
+from tui.engines.erlang.replies import atoms, items, strip_elixir_prefix
+from tui.engines.erlang.rpc.calls import (
     REGISTERED,
     WATCH_DISCONNECT,
     CallAnswer,
@@ -29,11 +33,7 @@ from tui.engines.erlang.calls import (
     remove_from_ring,
     ring_members,
 )
-from tui.engines.erlang.commands import Shell
-from tui.engines.erlang.dist.handshake import ErlangError
-from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.guard_programs import RING_PREFIX
-from tui.engines.erlang.replies import atoms, items, strip_elixir_prefix
+from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.format import joined
 
 RINGS_PER_REQUEST: Final = 128

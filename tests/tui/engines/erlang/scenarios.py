@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from cluster.membership.members import NodeId
 from cluster.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid
-from tui.engines.erlang.health import LASTS_US, ErlangHealthChecker
+from tui.engines.erlang.health.checker import LASTS_US, ErlangHealthChecker
+from tui.engines.erlang.readers.stopped_applications import NodeApplications
 from tui.engines.erlang.replies import BeamAnswers, MnesiaTable, UnreachableNodes, mnesia_lock
-from tui.engines.erlang.stopped_applications import NodeApplications
 
 A, B, C, D = (NodeId(f"{name}@h") for name in "abcd")
 ALL = frozenset((A, B, C, D))

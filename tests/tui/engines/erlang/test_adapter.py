@@ -13,12 +13,10 @@ from time import monotonic
 import pytest
 
 from cluster.membership.members import MemberState, NodeId
+from tests.tui.engines.erlang.dist.test_terms import ZOO
 from tests.tui.engines.erlang.failures import FAULTS, TLS_ALERT, poll_with_fault
 from tests.tui.engines.erlang.fake import COOKIE, REFUSED, Call, Fake, plain
 from tests.tui.engines.erlang.polling import MYSELF, NAME, OTHER, kinds, until, watched
-from tests.tui.engines.erlang.test_terms import ZOO
-from tui.engines.erlang import calls as asking
-from tui.engines.erlang.calls import ALLOWED, ForbiddenError, RemoteCall, call_bytes, is_allowed
 from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.dist import connection as erlang_link
 from tui.engines.erlang.dist import handshake as erlang_handshake
@@ -30,6 +28,8 @@ from tui.engines.erlang.dist.handshake import (
     StuckError,
 )
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
+from tui.engines.erlang.rpc import calls as asking
+from tui.engines.erlang.rpc.calls import ALLOWED, ForbiddenError, RemoteCall, call_bytes, is_allowed
 from tui.sources.polled import EngineError, ForeignSource, open_adapter
 
 CHANGING = {

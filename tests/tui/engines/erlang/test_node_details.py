@@ -6,10 +6,10 @@ import pytest
 
 from cluster.snapshot import ProcessRow
 from tests.tui.engines.erlang.fake import chars
-from tui.engines.erlang.calls import NO_ANSWER, CallAnswer
 from tui.engines.erlang.dist.terms import Atom, ErlangRecord, Map, Term
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
 from tui.engines.erlang.replies import as_integer, format_term, sizes, text, versions
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer
 
 
 def test_node_without_responses_has_no_lines() -> None:

@@ -23,9 +23,9 @@ from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
 from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
 from tui.cli.text.status_report import status
 from tui.compat.sources import poll_once
-from tui.engines.erlang.calls import RemoteCall, is_allowed
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
+from tui.engines.erlang.rpc.calls import RemoteCall, is_allowed
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignSource, read_cluster
 from tui.status.health.verdict import verdict

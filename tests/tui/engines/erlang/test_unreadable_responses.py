@@ -10,6 +10,7 @@ from tests.tui.engines.erlang.polling import NAME, OTHER, kinds, until, watched
 from tui.engines.erlang import client as erlang_node
 from tui.engines.erlang.dist.terms import Atom, Opaque, Term
 from tui.engines.erlang.node_details import ErlangAnswers, extras
+from tui.engines.erlang.readers.node import COUNTED_MAX
 from tui.engines.poll import Poll
 
 LATER = Opaque(b"\xfe\x01\x02")
@@ -38,7 +39,7 @@ async def test_undecodable_response_does_not_close_the_connection(
 
 async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
     calm = plain(NAME)
-    counts: dict[str, Term] = {"pg": 100_001, "global_names": erlang_node.COUNTED_MAX}
+    counts: dict[str, Term] = {"pg": 100_001, "global_names": COUNTED_MAX}
 
     def answers(call: Call) -> Term:
         return counts.get(str(call[2][0]), 0) if call[:2] == ("ets", "info") else calm(call)

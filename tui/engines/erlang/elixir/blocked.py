@@ -20,9 +20,14 @@ from msgspec import Struct
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.programs import NEWEST_LINKS, QUEUED_CALLS, STARTING_CHILD, SUSPECTS
 from tui.engines.erlang.elixir.remote import Remote
-from tui.engines.erlang.processes import details, function_text, registered, resolve_initial_call
-from tui.engines.erlang.programs import DESCRIBED, MONITORS
+from tui.engines.erlang.readers.processes import (
+    details,
+    function_text,
+    registered,
+    resolve_initial_call,
+)
 from tui.engines.erlang.replies import items, pids
+from tui.engines.erlang.rpc.programs import DESCRIBED, MONITORS
 
 IN_CALL: Final = (Atom("gen"), Atom("do_call"), 4)
 """The current function of a process that is waiting for a server's reply."""

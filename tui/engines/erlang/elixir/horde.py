@@ -17,14 +17,19 @@ from msgspec.structs import replace
 
 from cluster.membership.members import NodeId
 from cluster.observed import NOT_REPORTED, GroupView
-from tui.engines.erlang import calls
-from tui.engines.erlang.calls import CallAnswer
 from tui.engines.erlang.dist.handshake import StuckError
 from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.programs import HORDE_STATUSES
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError, field
-from tui.engines.erlang.libraries import BACKOFF_INITIAL_S, MEMBERS_MAX, REGISTRY, SUPERVISOR
+from tui.engines.erlang.readers.libraries import (
+    BACKOFF_INITIAL_S,
+    MEMBERS_MAX,
+    REGISTRY,
+    SUPERVISOR,
+)
 from tui.engines.erlang.replies import strip_elixir_prefix
+from tui.engines.erlang.rpc import calls
+from tui.engines.erlang.rpc.calls import CallAnswer
 
 INSTANCES_MAX: Final = 32
 """Maximum number of registries and supervisors that are read on one node."""

@@ -13,15 +13,15 @@ from cluster.observed import NamedProcess, SkippedCheck
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import Pid
 from tui.engines.erlang.elixir import pubsub
-from tui.engines.erlang.elixir.health import ApplicationHealthChecker
+from tui.engines.erlang.elixir.health.checker import ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeState
 from tui.engines.erlang.elixir.names import RegistryNames
 from tui.engines.erlang.elixir.node import NAMES_TOPIC, ApplicationReader
 from tui.engines.erlang.elixir.remote import Remote
 from tui.engines.erlang.elixir.state import ApplicationState
-from tui.engines.erlang.health import READY_US
-from tui.engines.erlang.libraries import ASKED_MAX, UNKNOWN, ClusterNames, Horde
+from tui.engines.erlang.health.checker import READY_US
 from tui.engines.erlang.mesh import ConnectedNodes
+from tui.engines.erlang.readers.libraries import ASKED_MAX, UNKNOWN, ClusterNames, Horde
 from tui.engines.poll import Poll, PolledNode
 
 WAIT_S: Final = 0.05

@@ -13,13 +13,13 @@ from msgspec import Struct
 
 from cluster.membership.members import NodeId
 from cluster.observed import NOT_REPORTED, NamedProcess
-from tui.engines.erlang import calls
-from tui.engines.erlang.calls import CallAnswer, RemoteCall
 from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, Pid
 from tui.engines.erlang.elixir.horde import HordeState
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote
 from tui.engines.erlang.elixir.syntax import format_name, format_pid
 from tui.engines.erlang.replies import pids
+from tui.engines.erlang.rpc import calls
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
 
 NAMES_MAX: Final = 20_000
 """Maximum size of a registry whose names are listed. A larger registry is only counted."""

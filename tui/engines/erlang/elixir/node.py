@@ -16,7 +16,6 @@ from msgspec import Struct
 from cluster.membership.members import NodeId
 from cluster.observed import PeerTraffic
 from cluster.runtime import clock as wall_clock
-from tui.engines.erlang.calls import PUBSUB_SCOPE, whereis
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.elixir import horde
@@ -28,8 +27,9 @@ from tui.engines.erlang.elixir.pubsub import PubSubState, read_pubsubs
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.elixir.rings import RingReader
 from tui.engines.erlang.elixir.traffic import read_traffic
-from tui.engines.erlang.processes import CALL_S
+from tui.engines.erlang.readers.processes import CALL_S
 from tui.engines.erlang.replies import atoms
+from tui.engines.erlang.rpc.calls import PUBSUB_SCOPE, whereis
 
 TRAFFIC_EVERY_S: Final = 1.0
 STATE_EVERY_S: Final = 2.0

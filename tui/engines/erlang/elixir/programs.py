@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.engines.erlang.abstract_format import (
+from tui.engines.erlang.dist.terms import Atom, Term
+from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
@@ -20,7 +21,6 @@ from tui.engines.erlang.abstract_format import (
     selected,
     variable,
 )
-from tui.engines.erlang.dist.terms import Atom, Term
 
 SHORT_QUEUE_MAX: Final = 49
 """Longest mailbox that is searched for calls. `processes` samples the length of longer mailboxes."""

@@ -14,10 +14,10 @@ from msgspec import Struct
 
 from cluster.membership.members import NodeId
 from cluster.observed import GroupView
-from tui.engines.erlang.calls import ADAPTER_SUFFIX, PERSISTENT_TERM, PUBSUB_SCOPE, RemoteCall
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.replies import atoms, pids, strip_elixir_prefix
+from tui.engines.erlang.rpc.calls import ADAPTER_SUFFIX, PERSISTENT_TERM, PUBSUB_SCOPE, RemoteCall
 
 SHARDS_MAX: Final = 512
 """Maximum number of shards that are read on one node."""

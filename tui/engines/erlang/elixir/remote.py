@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from tui.engines.erlang.calls import CallAnswer, RemoteCall, program
 from tui.engines.erlang.dist.terms import Atom, Map, Term
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, program
 
 TIMEOUT_S: Final = 10.0
 """Seconds to wait for a response. It exceeds the 5 seconds after which a call to a server fails."""

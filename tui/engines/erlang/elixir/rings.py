@@ -11,13 +11,13 @@ from typing import Final
 
 from cluster.membership.members import NodeId
 from cluster.observed import RingLayout, RingTerms
-from tui.engines.erlang.calls import CallAnswer
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import RING_DIGESTS
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, field
 from tui.engines.erlang.elixir.syntax import format_name
-from tui.engines.erlang.guard_programs import RING_PREFIX
 from tui.engines.erlang.replies import as_integer, items, strip_elixir_prefix
+from tui.engines.erlang.rpc.calls import CallAnswer
+from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.phash2 import LIBRING_RANGE
 from tui.view.ring_ranges import build_layout
 

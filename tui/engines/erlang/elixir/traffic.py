@@ -13,8 +13,8 @@ from cluster.observed import NOT_REPORTED, PeerTraffic
 from tui.engines.erlang.dist.terms import Term
 from tui.engines.erlang.elixir.programs import TRAFFIC
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
+from tui.engines.erlang.readers.stopped_applications import pairs
 from tui.engines.erlang.replies import items, sizes
-from tui.engines.erlang.stopped_applications import pairs
 
 
 async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerTraffic]:

@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.membership.members import NodeId
-from tui.engines.erlang.calls import ALARMS_TIMEOUT_MS, CallAnswer, RemoteCall, whereis
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
 from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Phase, ReplicatedQueue
+from tui.engines.erlang.readers.stopped_applications import Ask
 from tui.engines.erlang.replies import atoms, items, node_names, selected_rows
-from tui.engines.erlang.stopped_applications import Ask
+from tui.engines.erlang.rpc.calls import ALARMS_TIMEOUT_MS, CallAnswer, RemoteCall, whereis
 
 FILE_ALARM: Final = "file_descriptor_limit"
 _PARTITION_HANDLING: Final = RemoteCall(

@@ -9,11 +9,12 @@ import pytest
 
 from tests.tui.engines.erlang.beams import ERLANG, beams
 from tests.tui.engines.erlang.polling import MYSELF, until
-from tui.engines.erlang import boot, calls
+from tui.engines.erlang import boot
 from tui.engines.erlang.adapter import ErlangAdapter
 from tui.engines.erlang.boot import parse_boot_progress
 from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.dist.terms import Atom, ErlangRef
+from tui.engines.erlang.rpc import calls
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignSource
 from tui.status.health.findings import assess
@@ -172,7 +173,7 @@ def test_only_the_inspectors_own_name_can_be_removed():
     ("ring", "shown"), [("carts", ":carts"), ("'Elixir.Shop'", ':"Elixir.Shop"')]
 )
 async def test_name_of_an_earlier_inspector_is_reported(application, monkeypatch, ring, shown):
-    monkeypatch.setattr("tui.engines.erlang.elixir.health.CONVERGES_US", 0)
+    monkeypatch.setattr("tui.engines.erlang.elixir.health.checker.CONVERGES_US", 0)
     node = await application.node(A, new_ring(ring), f"{RING}:add_node({ring}, '{LEFTOVER}')")
     async with application.inspected(A) as adapter:
         (finding,) = (await until(adapter, lambda poll: bool(poll.findings))).findings

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.observed import NamedProcess
 from tui.engines.erlang.dist.terms import Atom, Map, Pid
-from tui.engines.erlang.elixir.health import CONVERGES_US, ApplicationHealthChecker
+from tui.engines.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeMember, HordeState
 from tui.engines.erlang.elixir.names import GLOBAL, RegistryNames
 from tui.engines.erlang.elixir.pubsub import PubSubState

@@ -11,12 +11,12 @@ from typing import Final
 
 from cluster.membership.members import NodeId
 from tests.tui.engines.erlang.scenarios import diagnose
-from tui.engines.erlang import calls
-from tui.engines.erlang.calls import NO_ANSWER, CallAnswer, NoAnswer, RemoteCall
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import decode_term, encode_term
 from tui.engines.erlang.rabbitmq.reader import read_broker
 from tui.engines.erlang.replies import BeamAnswers, UnreachableNodes, items, node_names
+from tui.engines.erlang.rpc import calls
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, NoAnswer, RemoteCall
 
 FOLDER: Final = Path(__file__).with_name("recordings")
 _NODE_CALLS: Final = [calls.NODES, calls.MNESIA_NODES]

@@ -17,7 +17,8 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, ErlangRef, Pid, Term, encode_term
-from tui.engines.erlang.guard_programs import (
+from tui.engines.erlang.rabbitmq.match_specs import KHEPRI_QUEUES, MNESIA_QUEUES, RAFT_PROCESSES
+from tui.engines.erlang.rpc.guard_programs import (
     BOOT_PROGRESS,
     LEAVE_RINGS_ON_DISCONNECT,
     RELAYED_BOOT_PROGRESS,
@@ -26,8 +27,7 @@ from tui.engines.erlang.guard_programs import (
     RING_MEMBERS,
     RING_PREFIX,
 )
-from tui.engines.erlang.programs import PROGRAMS
-from tui.engines.erlang.rabbitmq.match_specs import KHEPRI_QUEUES, MNESIA_QUEUES, RAFT_PROCESSES
+from tui.engines.erlang.rpc.programs import PROGRAMS
 
 PASS_THROUGH: Final = b"p"
 REG_SEND: Final = 6

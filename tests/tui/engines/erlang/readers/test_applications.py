@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from tui.engines.erlang.applications import PROCESSES_MAX, TreeReader
-from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_children_of
 from tui.engines.erlang.dist.terms import Atom, Pid, Port, Term
-from tui.engines.erlang.programs import (
+from tui.engines.erlang.readers.applications import PROCESSES_MAX, TreeReader
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_of
+from tui.engines.erlang.rpc.programs import (
     CHILDREN_MAX,
     DESCRIBED_SUPERVISED,
     LINKED,

@@ -16,10 +16,10 @@ from typing import Final
 
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
-from tui.engines.erlang.calls import APPLICATION_LOCKS, REGISTRY_LOCK, CallAnswer
 from tui.engines.erlang.commands import shell_of
 from tui.engines.erlang.dist.terms import ErlangRef, Pid
 from tui.engines.erlang.replies import Answers, as_integer, format_term, items, selected_rows
+from tui.engines.erlang.rpc.calls import APPLICATION_LOCKS, REGISTRY_LOCK, CallAnswer
 from tui.engines.erlang.runtime_state import GlobalLock
 from tui.engines.findings import CandidateFinding
 from tui.view.format import counted

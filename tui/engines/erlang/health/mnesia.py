@@ -10,6 +10,7 @@ from cluster.findings import Finding
 from cluster.membership.members import NodeId
 from tui.engines.erlang.commands import Shell, shell_of
 from tui.engines.erlang.dist.terms import Atom
+from tui.engines.erlang.readers.stopped_applications import MNESIA
 from tui.engines.erlang.replies import (
     Answers,
     MnesiaLock,
@@ -17,7 +18,6 @@ from tui.engines.erlang.replies import (
     UnreachableNodes,
     format_term,
 )
-from tui.engines.erlang.stopped_applications import MNESIA
 from tui.engines.findings import CandidateFinding, connected_components
 from tui.view.format import joined, listed
 

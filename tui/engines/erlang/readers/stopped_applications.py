@@ -22,9 +22,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from tui.engines.erlang import calls as remote_calls
-from tui.engines.erlang.calls import CallAnswer, RemoteCall
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
+from tui.engines.erlang.rpc import calls as remote_calls
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
 
 Ask = Callable[[list[RemoteCall]], Awaitable[list[CallAnswer]]]
 TOOLS: Final = frozenset(

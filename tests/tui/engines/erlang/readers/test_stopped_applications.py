@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from tests.tui.engines.erlang.fake import chars
-from tui.engines.erlang.calls import NO_ANSWER, CallAnswer, RemoteCall, is_allowed
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
-from tui.engines.erlang.stopped_applications import NodeApplications, StoppedReader
+from tui.engines.erlang.readers.stopped_applications import NodeApplications, StoppedReader
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, RemoteCall, is_allowed
 
 NAME = "b@h"
 PROCESS = Pid(Atom(NAME), 80, 0, 7)

@@ -22,9 +22,8 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from cluster.snapshot import RunningApplication, SupervisedProcess
-from tui.engines.erlang.calls import CallAnswer, RemoteCall, count_children_of
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
-from tui.engines.erlang.processes import (
+from tui.engines.erlang.readers.processes import (
     Run,
     details,
     function_text,
@@ -32,7 +31,14 @@ from tui.engines.erlang.processes import (
     registered,
     resolve_initial_call,
 )
-from tui.engines.erlang.programs import CHILDREN_MAX, DESCRIBED_SUPERVISED, LINKED, MASTERS, SAMPLED
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_of
+from tui.engines.erlang.rpc.programs import (
+    CHILDREN_MAX,
+    DESCRIBED_SUPERVISED,
+    LINKED,
+    MASTERS,
+    SAMPLED,
+)
 
 APPLICATIONS_MAX: Final = 100
 DEPTH_MAX: Final = 12

@@ -13,7 +13,7 @@ from tui.engines.erlang.elixir.blocked import BlockedProcess, Target
 from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.erlang.elixir.state import States, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_pid
-from tui.engines.erlang.processes import CALL_S, plain_name
+from tui.engines.erlang.readers.processes import CALL_S, plain_name
 from tui.view.format import counted, joined
 
 HUNG_FINDINGS_MAX: Final = 3

@@ -27,21 +27,21 @@ from msgspec.structs import replace
 from cluster.findings import OUT_OF_REACH, Finding
 from cluster.membership.members import NodeId
 from cluster.snapshot import ProcessRow
-from tui.engines.erlang import health_links
-from tui.engines.erlang import health_mnesia as erlang_mnesia
 from tui.engines.erlang.commands import shell_of
-from tui.engines.erlang.global_locks import find_stuck_locks
-from tui.engines.erlang.limits import find_near_limits
-from tui.engines.erlang.processes import (
+from tui.engines.erlang.health import links as health_links
+from tui.engines.erlang.health import mnesia as erlang_mnesia
+from tui.engines.erlang.rabbitmq.health import find_blocked_metadata, find_broker_problems
+from tui.engines.erlang.readers.global_locks import find_stuck_locks
+from tui.engines.erlang.readers.limits import find_near_limits
+from tui.engines.erlang.readers.processes import (
     CALL_S,
     LONG_QUEUE,
     SERVER_BACKLOG,
     STUCK_AFTER_US,
     is_server,
 )
-from tui.engines.erlang.rabbitmq.health import find_blocked_metadata, find_broker_problems
+from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
 from tui.engines.erlang.replies import Answers, UnreachableNodes
-from tui.engines.erlang.stopped_applications import MNESIA, TOOLS
 from tui.engines.findings import CandidateFinding, FindingTracker
 from tui.view.format import duration, joined
 

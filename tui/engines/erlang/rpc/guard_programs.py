@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.engines.erlang.abstract_format import build_program, call, literal, variable
 from tui.engines.erlang.dist.terms import Atom, Term
+from tui.engines.erlang.rpc.abstract_format import build_program, call, literal, variable
 
 RING_PREFIX: Final = "libring_"
 """Prefix of the registered name and the ETS table of each libring ring."""

@@ -14,11 +14,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from tui.engines.erlang import calls as remote_calls
-from tui.engines.erlang.calls import CallAnswer, RemoteCall
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.replies import format_name_list, strip_elixir_prefix
+from tui.engines.erlang.rpc import calls as remote_calls
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
 from tui.view.format import counted
 
 UNKNOWN = -1

@@ -11,7 +11,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.engines.erlang.abstract_format import (
+from tui.engines.erlang.dist.terms import Atom, Term
+from tui.engines.erlang.elixir.programs import APPLICATION_PROGRAMS
+from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
@@ -24,8 +26,6 @@ from tui.engines.erlang.abstract_format import (
     selected,
     variable,
 )
-from tui.engines.erlang.dist.terms import Atom, Term
-from tui.engines.erlang.elixir.programs import APPLICATION_PROGRAMS
 
 SLICE: Final = 20_000
 """Number of processes that one evaluation scans."""

@@ -14,13 +14,13 @@ from msgspec.structs import replace
 
 from cluster.findings import Finding
 from cluster.membership.members import NodeId
-from tui.engines.erlang.elixir.health_horde import find_horde_problems
-from tui.engines.erlang.elixir.health_processes import (
+from tui.engines.erlang.elixir.health.horde import find_horde_problems
+from tui.engines.erlang.elixir.health.processes import (
     describe_duplicates,
     find_duplicates,
     find_hung_processes,
 )
-from tui.engines.erlang.elixir.health_routing import find_pubsub_problems, find_ring_problems
+from tui.engines.erlang.elixir.health.routing import find_pubsub_problems, find_ring_problems
 from tui.engines.erlang.elixir.state import States
 from tui.engines.findings import CandidateFinding, FindingTracker
 

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from cluster.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
-from tui.engines.erlang.programs import BUSIEST, DESCRIBED, MONITORS, SLICE, TOP, WATCHED
+from tui.engines.erlang.rpc.programs import BUSIEST, DESCRIBED, MONITORS, SLICE, TOP, WATCHED
 
 ELIXIR: Final = "Elixir."
 UNKNOWN_INITIAL_CALL: Final = (Atom("proc_lib"), Atom("init_p"), 5)

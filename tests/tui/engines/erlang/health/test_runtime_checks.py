@@ -13,10 +13,10 @@ from tests.tui.engines.erlang.polling import NAME, OTHER, until, watched
 from tests.tui.engines.erlang.scenarios import ALL, ONLY_D, A, B, C, changed, diagnose, nodes
 from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid
-from tui.engines.erlang.global_locks import LockTracker
-from tui.engines.erlang.health import ErlangHealthChecker
-from tui.engines.erlang.health_links import connect_step, recovery_notes
-from tui.engines.erlang.limits import parse_usage
+from tui.engines.erlang.health.checker import ErlangHealthChecker
+from tui.engines.erlang.health.links import connect_step, recovery_notes
+from tui.engines.erlang.readers.global_locks import LockTracker
+from tui.engines.erlang.readers.limits import parse_usage
 from tui.engines.erlang.replies import BeamAnswers, UnreachableNodes
 from tui.engines.erlang.runtime_state import Distribution, GlobalLock
 

@@ -24,9 +24,9 @@ from tests.tui.engines.erlang.scenarios import (
     with_lock,
     with_processes,
 )
-from tui.engines.erlang.health import LASTS_US, ErlangHealthChecker
+from tui.engines.erlang.health.checker import LASTS_US, ErlangHealthChecker
+from tui.engines.erlang.readers.stopped_applications import NodeApplications
 from tui.engines.erlang.replies import UnreachableNodes
-from tui.engines.erlang.stopped_applications import NodeApplications
 
 D_STUCK = ("member-away", "node-stuck", "d")
 ONLY_C_HAS_TABLE = ("queries-refused", "table-on-other-side", "ab")

@@ -12,8 +12,8 @@ from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name
 from tui.engines.erlang.elixir.state import States, connected_pairs
-from tui.engines.erlang.guard_programs import RING_PREFIX
 from tui.engines.erlang.hash_rings import format_removal
+from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.format import joined
 from tui.view.ring_ranges import differing_fraction, shares
 

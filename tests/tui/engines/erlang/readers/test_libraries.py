@@ -12,22 +12,15 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.membership.members import NodeId
+from tests.tui.engines.erlang.dist.test_terms import ZOO
 from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
 from tests.tui.engines.erlang.polling import MYSELF, until, watched
-from tests.tui.engines.erlang.test_terms import ZOO
-from tui.engines.erlang.calls import (
-    NO_ANSWER,
-    CallAnswer,
-    ForbiddenError,
-    RemoteCall,
-    call_bytes,
-    is_allowed,
-)
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Map, Pid, Term
 from tui.engines.erlang.elixir.horde import find_instances
 from tui.engines.erlang.elixir.remote import Remote
-from tui.engines.erlang.libraries import (
+from tui.engines.erlang.node_details import ErlangAnswers, extras
+from tui.engines.erlang.readers.libraries import (
     UNKNOWN,
     ClusterNames,
     Horde,
@@ -38,8 +31,15 @@ from tui.engines.erlang.libraries import (
     libraries_read,
     library_lines,
 )
-from tui.engines.erlang.node_details import ErlangAnswers, extras
 from tui.engines.erlang.replies import format_term
+from tui.engines.erlang.rpc.calls import (
+    NO_ANSWER,
+    CallAnswer,
+    ForbiddenError,
+    RemoteCall,
+    call_bytes,
+    is_allowed,
+)
 
 A, C = "a@127.0.0.1", "c@127.0.0.1"
 LIBRARIES = ("horde", "swarm", "phoenix_pubsub", "libcluster", "libring")

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.findings import Finding
-from tui.engines.erlang.calls import CallAnswer, system
+from tui.engines.erlang.readers.stopped_applications import pairs
 from tui.engines.erlang.replies import Answers, as_integer, items
+from tui.engines.erlang.rpc.calls import CallAnswer, system
 from tui.engines.erlang.runtime_state import Resource, ResourceUse
-from tui.engines.erlang.stopped_applications import pairs
 
 NEAR_LIMIT_PERCENT: Final = 90
 ATOM_RESERVE: Final = 5_000

@@ -8,17 +8,17 @@ from typing import Any, cast
 
 import pytest
 
-from tui.engines.erlang.abstract_format import READS
-from tui.engines.erlang.calls import ForbiddenError, RemoteCall, call_bytes, is_allowed, program
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid, Term
-from tui.engines.erlang.processes import (
+from tui.engines.erlang.readers.processes import (
     PROCESS_BACKLOG,
     SERVER_BACKLOG,
     STUCK_AFTER_US,
     ProcessReader,
     estimate_handled_messages,
 )
-from tui.engines.erlang.programs import (
+from tui.engines.erlang.rpc.abstract_format import READS
+from tui.engines.erlang.rpc.calls import ForbiddenError, RemoteCall, call_bytes, is_allowed, program
+from tui.engines.erlang.rpc.programs import (
     BUSIEST,
     DESCRIBED,
     MONITORS,

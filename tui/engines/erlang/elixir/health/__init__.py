@@ -1,0 +1,1 @@
+"""Health checks for an Elixir application. `checker` runs all of them."""

@@ -1,0 +1,1 @@
+"""Health checks for an Erlang cluster. `checker` runs all of them."""

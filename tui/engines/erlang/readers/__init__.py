@@ -1,0 +1,1 @@
+"""Readers that request and parse one kind of data on an Erlang node."""

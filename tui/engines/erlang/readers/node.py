@@ -1,0 +1,359 @@
+"""Reads the state of one Erlang node. The size of a table is checked before the table is read, so that
+responses stay small. No call makes the node contact another node. For example, Horde's cluster-wide
+`count_children` would reconnect partitioned nodes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from typing import Final
+
+from cluster.membership.members import NodeId
+from tui.engines.erlang.dist.handshake import (
+    ErlangError,
+)
+from tui.engines.erlang.dist.terms import Atom, Pid, Term
+from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount
+from tui.engines.erlang.rabbitmq.reader import read_broker
+from tui.engines.erlang.readers.applications import TreeReader
+from tui.engines.erlang.readers.global_locks import LOCK_CALLS, LockTracker, parse_waiter_count
+from tui.engines.erlang.readers.libraries import LibraryReader, Servers
+from tui.engines.erlang.readers.limits import (
+    FILE_LIMIT_CALL,
+    USAGE_CALLS,
+    parse_file_limit,
+    parse_usage,
+)
+from tui.engines.erlang.readers.processes import ProcessReader
+from tui.engines.erlang.readers.stopped_applications import StoppedReader, pairs
+from tui.engines.erlang.replies import (
+    LISTED_MAX,
+    as_integer,
+    atoms,
+    clamp_integer,
+    format_term,
+    items,
+    mnesia_lock,
+    mnesia_tables,
+    node_names,
+    pids,
+    text,
+    versions,
+)
+from tui.engines.erlang.rpc import calls as remote_calls
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
+from tui.engines.erlang.rpc.programs import LOCK_WAITERS, LOCKS, SLICE, TABLES
+from tui.engines.erlang.runtime_state import Distribution
+
+SLOW_POLL_EVERY_S: Final = 15.0
+PROCESSES_EVERY_S: Final = 4.0
+PROCESSES_WITHIN_S: Final = 10.0
+"""Timeout for scanning a node's processes, in seconds. A busy node with a million processes took 4
+seconds.
+"""
+PROCESSES_RETRY_S: Final = 600.0
+COUNTED_MAX: Final = 1_000
+"""Number of global names or groups above which only their count is requested. Listing 100,000
+groups costs the node 1.1% of a core, and counting them costs 0.1%.
+"""
+LOOKUPS_MAX: Final = 16
+"""Maximum number of global names, and of groups, whose processes are looked up."""
+COPIES_EVERY_S: Final = 5.0
+MNESIA_TABLES_MAX: Final = 1_000
+"""Maximum number of Mnesia tables for which replica locations are requested. The response is 300 kB
+at this limit.
+"""
+WAITING_MAX: Final = 20_000
+"""Number of transactions waiting for locks above which their details are not requested, because
+Mnesia copies the whole list.
+"""
+_QUEUES: Final = "the message queues"
+_MNESIA_LOCKS: Final = "Mnesia's locks"
+_MNESIA_REPLICAS: Final = "Mnesia's table replicas"
+_NO_RESULT: Final = "the node returned no result"
+NOWHERE: Final = "nowhere"
+CONNECT_ALL_CALLS: Final = (remote_calls.CONNECT_ALL, remote_calls.CONNECT_ALL_FLAG)
+OFF: Final = (Atom("ok"), Atom("false"))
+OFF_BY_FLAG: Final = (Atom("ok"), [[*map(ord, "false")]])
+
+
+class NodeReader:
+    """Reads the state of one node into `responses`. A reader is valid for only one connection."""
+
+    def __init__(
+        self,
+        name: NodeId,
+        responses: ErlangAnswers,
+        call: Callable[..., Awaitable[list[CallAnswer]]],
+        clock: Callable[[], float],
+    ) -> None:
+        self.name, self.responses, self._call, self._clock = name, responses, call, clock
+        self.connects_all = True
+        self.processes = ProcessReader(self._run)
+        self._libraries = LibraryReader(name, call, clock, format_term)
+        servers = Servers(lambda requests: call(requests, PROCESSES_WITHIN_S), clock)
+        self._trees = TreeReader(name, self._run, servers.call)
+        self._locks = LockTracker(clock)
+        self._due: dict[str, float] = {}
+        self._file_limit = 0
+        self._scan_task: asyncio.Task[None] | None = None
+        """The background task that scans the node's processes while other requests continue."""
+        self._scanned_count = 0
+        """Number of processes that the scans have covered."""
+        self._scanned = False
+        self._scan_interval_s = PROCESSES_EVERY_S
+
+    def record_check(self, subject: str, is_done: bool, reason: str = _NO_RESULT) -> None:
+        """Record whether the data for a health check could be read."""
+        if is_done:
+            self.responses.skipped.pop(subject, None)
+        else:
+            self.responses.skipped[subject] = reason
+
+    @property
+    def is_first_scan_running(self) -> bool:
+        return not self._scanned and self._scan_task is not None and not self._scan_task.done()
+
+    def start_scan(self) -> None:
+        """Start a scan of the node's processes in the background, if one is due."""
+        is_idle = self._scan_task is None or self._scan_task.done()
+        if is_idle and self.is_due("processes", self._scan_interval_s):
+            name = f"processes of {self.name}"
+            self._scan_task = asyncio.create_task(self._scan_processes(), name=name)
+
+    async def stop_scan(self) -> None:
+        scan_task, self._scan_task = self._scan_task, None
+        if scan_task is not None:
+            scan_task.cancel()
+            await asyncio.wait([scan_task])
+
+    async def _run(self, expression: Term, variables: list[Term]) -> CallAnswer:
+        request = remote_calls.program(expression, variables)
+        return (await self._call([request], PROCESSES_WITHIN_S))[0]
+
+    async def _scan_processes(self) -> None:
+        """Read the node's largest tables, busiest processes and supervision trees.
+
+        A read that times out is retried after a longer interval.
+        """
+        try:
+            await self._count_lock_waiters()
+            if self.is_due("tables", SLOW_POLL_EVERY_S):
+                await self._read_tables()
+            self.responses.busiest = await self.processes.read(self.responses.processes)
+            self.responses.waits = self.processes.waits
+            self._record_scan()
+            self._scan_interval_s = PROCESSES_EVERY_S
+        except ErlangError:  # If the whole node is unresponsive, the next poll detects that.
+            self.record_check(_QUEUES, False, "the scan of the processes timed out")
+            self._scan_interval_s = min(4 * self._scan_interval_s, PROCESSES_RETRY_S)
+            self._due["processes"] = self._clock() + self._scan_interval_s
+            return
+        try:
+            if self.is_due("trees", SLOW_POLL_EVERY_S):
+                trees = await self._trees.read(
+                    self.responses.applications, self.responses.processes
+                )
+                # Keep the old object if nothing changed, so that it isn't reported again.
+                if trees and trees != self.responses.trees:
+                    self.responses.trees = trees
+        except ErlangError:
+            self._due["trees"] = self._clock() + PROCESSES_RETRY_S
+        self._scanned = True
+
+    def _record_scan(self) -> None:
+        """Record whether the process scans have examined every process on the node at least once."""
+        if not self.responses.busiest:
+            self.record_check(_QUEUES, self._scanned_count > 0)
+            return
+        self._scanned_count += SLICE
+        reason = f"only {self._scanned_count:,} processes have been examined so far"
+        self.record_check(_QUEUES, self._scanned_count >= self.responses.processes, reason)
+
+    async def _count_lock_waiters(self) -> None:
+        """Count the processes that wait for a `global` lock, if an application holds one."""
+        count: int | None = 0
+        if any(not lock.is_registry_lock for lock in self.responses.global_locks):
+            count = parse_waiter_count(await self._run(LOCK_WAITERS, []))
+        self.responses.lock_waiters = count or 0
+        self.record_check("the processes that wait for `global` locks", count is not None)
+
+    def is_due(self, task_name: str, every_s: float) -> bool:
+        now = self._clock()
+        if now < self._due.get(task_name, now):
+            return False
+        self._due[task_name] = now + every_s
+        return True
+
+    async def read_static_info(self) -> None:
+        """Read the properties that stay constant until the node restarts."""
+        state = self.responses
+        names = ("otp_release", "version", "process_limit", "schedulers_online", "start_time")
+        responses = await self._call(
+            [
+                *map(remote_calls.system, names),
+                remote_calls.TIME_OFFSET,
+                remote_calls.TICK_TIME,
+                *CONNECT_ALL_CALLS,
+            ]
+        )
+        state.release, state.version = text(responses[0]), text(responses[1])
+        state.processes_max, state.schedulers = as_integer(responses[2]), as_integer(responses[3])
+        start_time = as_integer(responses[4]) + as_integer(responses[5])
+        state.tick_s = as_integer(responses[6])
+        (intensity,) = await self._call([remote_calls.TICK_INTENSITY])  # Available since OTP 24.
+        if isinstance(intensity, tuple) and intensity and isinstance(intensity[-1], int):
+            state.ticks = min(max(intensity[-1], 4), 1_000)
+        self.connects_all = responses[7] != OFF and responses[8] != OFF_BY_FLAG
+        long_names, protocol, files, *usage = await self._call(
+            [remote_calls.LONG_NAMES, remote_calls.PROTOCOL_FLAG, FILE_LIMIT_CALL, *USAGE_CALLS]
+        )
+        state.distribution = _parse_distribution(long_names, protocol)
+        self._file_limit = parse_file_limit(files)
+        state.usage = parse_usage(usage, self._file_limit)
+        state.started_at = as_integer(
+            (await self._call([remote_calls.in_microseconds(start_time)]))[0]
+        )
+
+    async def read_applications(self, stopped: StoppedReader) -> None:
+        state = self.responses
+        state.broker, state.broker_skipped = await read_broker(self.name, self._call)
+        state.applications = versions((await self._call([remote_calls.APPLICATIONS]))[0])
+        applications = await stopped.read()
+        state.became = applications or state.became
+        self.record_check("the applications", applications is not None)
+
+    async def read_limits_and_locks(self) -> None:
+        state = self.responses
+        registry_lock, other_locks, *counts = await self._call([*LOCK_CALLS, *USAGE_CALLS])
+        usage = parse_usage(counts, self._file_limit)
+        state.usage = usage or state.usage
+        self.record_check("the limits of atoms, processes and ports", bool(usage))
+        locks = self._locks.update(registry_lock, other_locks)
+        state.global_locks = locks or ()
+        self.record_check("the `global` locks", locks is not None)
+
+    async def read_registries(self, on_registered: Callable[[CallAnswer], None]) -> None:
+        """Read the global names, the process groups and the state of cluster libraries."""
+        state = self.responses
+        tables = remote_calls.NAMES_TABLE, remote_calls.GROUPS_TABLE, remote_calls.LOST_TABLE
+        registered, names, groups, lost = await self._call(
+            [remote_calls.REGISTERED, *map(remote_calls.table_size, tables)]
+        )
+        if 0 < as_integer(lost) <= COUNTED_MAX:
+            pairs = (await self._call([remote_calls.LOST]))[0]
+            state.lost = frozenset(tuple(node_names(pair)) for pair in items(pairs))
+        registered_names = atoms(registered)
+        on_registered(registered)
+        state.names_all, state.names = await self._read_name_counts(
+            names, remote_calls.NAMES, remote_calls.global_whereis
+        )
+        state.groups_all, state.groups = await self._read_name_counts(
+            groups, remote_calls.GROUPS, remote_calls.members_of
+        )
+        state.held = await self._libraries.read(registered_names, state.applications)
+
+    async def _read_tables(self) -> None:
+        """Read the largest ETS tables and the port count."""
+        state = self.responses
+        state.ports, state.ports_max, word_size = map(
+            as_integer,
+            await self._call([*map(remote_calls.system, ("port_count", "port_limit", "wordsize"))]),
+        )
+        match await self._run(TABLES, []):
+            case ("value", (int(count), list(largest_rows)), _):
+                state.tables = as_integer(count)
+                named = [
+                    (format_term(t), clamp_integer(n * word_size))
+                    for n, t in _table_rows(largest_rows)
+                ]
+                state.largest = tuple(named[:LISTED_MAX])
+            case _:
+                pass
+
+    async def read_mnesia(self) -> None:
+        """Read Mnesia's running nodes, schema, tables and lock queue."""
+        state = self.responses
+        if "mnesia" not in state.applications:
+            state.mnesia_nodes = state.mnesia_schema = ()
+            state.mnesia_refused, state.mnesia_reads, state.mnesia_copies = frozenset(), {}, {}
+            state.mnesia_lock = None
+            self.record_check(_MNESIA_LOCKS, True)
+            self.record_check(_MNESIA_REPLICAS, True)
+            return
+        nodes, schema, tables, elsewhere, waiting = await self._call(
+            [
+                remote_calls.MNESIA_NODES, remote_calls.MNESIA_SCHEMA, remote_calls.MNESIA_TABLES,
+                remote_calls.MNESIA_ELSEWHERE, remote_calls.MNESIA_WAITING,
+            ]
+        )  # fmt: skip
+        state.mnesia_nodes = tuple(sorted(node_names(items(nodes)[0] if items(nodes) else [])))
+        state.mnesia_schema = tuple(sorted(node_names(schema)))
+        state.mnesia_tables = len(atoms(tables))
+        reads = {str(table): node for table, node in pairs(elsewhere) if isinstance(node, Atom)}
+        state.mnesia_refused = frozenset(table for table, node in reads.items() if node == NOWHERE)
+        state.mnesia_reads = {t: NodeId(node) for t, node in reads.items() if node != NOWHERE}
+        self.record_check(
+            _MNESIA_LOCKS,
+            as_integer(waiting) <= WAITING_MAX,
+            f"more than {WAITING_MAX:,} transactions are waiting",
+        )
+        self.record_check(
+            _MNESIA_REPLICAS,
+            state.mnesia_tables <= MNESIA_TABLES_MAX,
+            f"there are more than {MNESIA_TABLES_MAX:,} tables",
+        )
+        if as_integer(waiting) <= WAITING_MAX:  # Otherwise the previous value is kept.
+            state.mnesia_lock = (
+                mnesia_lock(await self._run(LOCKS, [])) if as_integer(waiting) else None
+            )
+        if state.mnesia_tables > MNESIA_TABLES_MAX:
+            state.mnesia_copies = {}
+        elif self.is_due("copies", COPIES_EVERY_S):
+            state.mnesia_copies = mnesia_tables((await self._call([remote_calls.MNESIA_COPIES]))[0])
+
+    async def _read_name_counts(
+        self, count: CallAnswer, list_call: RemoteCall, lookup_call: Callable[[Term], RemoteCall]
+    ) -> tuple[int, tuple[ProcessCount, ...] | None]:
+        """Count the node's global names or process groups. Return the total, and the number of
+        processes for each of the first few.
+
+        The process counts are None if the node can't list the names, and empty if there are too
+        many names.
+        """
+        if as_integer(count) > COUNTED_MAX:
+            return as_integer(count), ()
+        (response,) = await self._call([list_call])
+        if not isinstance(response, list):
+            return 0, None
+        first_names = sorted(response, key=format_term)[:LOOKUPS_MAX]
+        responses = await self._call([lookup_call(name) for name in first_names])
+        return len(response), tuple(self._count_processes(first_names, responses))
+
+    def _count_processes(
+        self, names: Iterable[Term], responses: Iterable[CallAnswer]
+    ) -> Iterable[ProcessCount]:
+        for name, response in zip(names, responses, strict=True):
+            processes = [response] if isinstance(response, Pid) else pids(response)
+            local_count = sum(1 for process in processes if process.node == self.name)
+            yield ProcessCount(format_term(name), local_count, len(processes))
+
+
+def _table_rows(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
+    """Yield the size and name of each named table in `[{Words, Table}, ...]`."""
+    for row in rows:
+        match row:
+            case (int(words), Atom() as table):
+                yield words, table
+            case _:
+                pass
+
+
+def _parse_distribution(long_names: CallAnswer, protocol_flag: CallAnswer) -> Distribution:
+    settings = Distribution(long_names == "true" if long_names in ("true", "false") else None)
+    match protocol_flag:
+        case ("ok", [[protocol, *_], *_]):
+            return settings._replace(protocol=text(protocol))
+        case _:
+            return settings

@@ -1,0 +1,1 @@
+"""The remote calls and programs that masterless may send to an Erlang node."""
