@@ -28,12 +28,12 @@ class PairJob(Struct, frozen=True):
     seed: int
 
 
-def play_pair(order: PairJob, on_progress: Progress) -> PairRecord:
+def play_pair(order: PairJob, tell: Progress) -> PairRecord:
     """Run an experiment in a worker process. `cluster.sim.workers.serve` passes the progress
-    callback by the name `on_progress`.
+    callback by the name `tell`.
     """
     try:
-        return play(order.name, order.seed, on_progress)
+        return play(order.name, order.seed, tell)
     except NotReachedError as error:
         raise WorkFailedError(str(error)) from error
 

@@ -53,7 +53,7 @@ async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_p
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
         await reader.press("2", "escape")
-        assert (reader.app.selection.screen, reader.app.in_menu) == ("home", False)
+        assert (reader.app.state.selection.screen, reader.app.in_menu) == ("home", False)
         await reader.press("escape")
         assert reader.app.in_menu
         reader.app.do("back")
