@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import ANY
 
 import pytest
 from msgspec.structs import replace
@@ -51,7 +52,7 @@ async def test_http_put_replaces_what_it_read_and_only_the_write_is_traced(
     key = PUT.key.encode()
     assert requests == [
         GetRequest(key, trace=False),
-        PutRequest(key, b"meow", "text/plain", CONTEXT, trace=True),
+        PutRequest(key, b"meow", "text/plain", CONTEXT, trace=True, write_id=ANY),
     ]
 
 

@@ -14,9 +14,9 @@ def test_manual_lists_each_finding(system):
     """Look up the longest fixed phrase of each impact that the health checks assign to a variable."""
     page = (TUI.parent / f"docs/inspect/{system}.md").read_text("utf-8")
     page = " ".join(page.lower().split())
-    source = "".join(
-        path.read_text("utf-8") for path in (TUI / "engines" / system).glob("health*.py")
-    )
+    folder = TUI / "engines" / system
+    files = (*folder.glob("health*.py"), *folder.glob("health/*.py"))
+    source = "".join(path.read_text("utf-8") for path in files)
     impacts = re.findall(r'\b(?:what|impact) = f?"([^"]*)"', source)
     phrases = [max(re.split(r"\{[^}]*\}|[;(:,`]", each), key=len).strip() for each in impacts]
     assert phrases
