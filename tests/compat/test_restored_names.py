@@ -131,7 +131,7 @@ def test_function_whose_path_became_a_module_is_callable() -> None:
 
 
 def test_old_submodule_does_not_replace_the_function_of_the_same_name() -> None:
-    assert old("talk.export.page:page") is old("talk.export:page")
+    assert inspect.unwrap(old("talk.export.page:page")) is inspect.unwrap(old("talk.export:page"))
     assert callable(old("talk.export:page"))
 
 
