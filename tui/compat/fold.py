@@ -80,7 +80,7 @@ def attend_masters(court: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> 
         draft.workload_counted(fact, payload)
     elif type(payload) in MASTER_FACTS:
         draft.update_masters(fact, payload)
-    return draft.court
+    return draft.masters
 
 
 def attend_rooms(self: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> None:
@@ -98,7 +98,7 @@ def attend_rooms(self: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> Non
 def attend(self: ViewDraft, fact: Fact) -> None:
     """Update the masters, broadcasts and rooms of a draft. `record_if_new` updates its trace."""
     self.last_seen.flush()
-    self.court = attend_masters(self.court, fact, self.nodes)
+    self.masters = attend_masters(self.masters, fact, self.nodes)
     if isinstance(fact.payload, facts.TopicPublished | facts.TopicDelivered):
         self.on_topic_event(fact, fact.payload)
     attend_rooms(self.rooms, fact, self.nodes)
@@ -142,7 +142,7 @@ def introduce(self: ViewDraft, claim: Any) -> None:
 
 def speak(self: ViewDraft, fact: Fact, old: Any) -> None:
     audit = (-1, 0) if self.load is None else (self.load.unreadable, self.load.audited)
-    kind, phrase = KINDS[type(fact.payload)], spoken(fact, old, self.casebook, audit)
+    kind, phrase = KINDS[type(fact.payload)], spoken(fact, old, self.incident_log, audit)
     if phrase is not None:
         self.log.add(fact, phrase, suppress_repeats=kind.suppress_repeats, upkeep=kind.upkeep)
 
