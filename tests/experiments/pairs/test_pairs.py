@@ -25,7 +25,7 @@ from cluster.experiments.pairs.placement import run_modulo
 from cluster.rooms.quiz import BEHAVIOURS
 from tui.cli.text.compare import pair_document, pair_text
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SEED = 1
 play_once = cache(play)
 
