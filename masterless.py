@@ -51,9 +51,9 @@ if TYPE_CHECKING:
     from cluster.config import Config
     from cluster.encryption import Keyring
     from cluster.facts import Fact, FactId
-    from cluster.findings import Finding
     from cluster.lab.local_cluster import LocalCluster
     from cluster.rooms.json_room import JsonRoom, RoomContext, UnknownMessageError
+    from cluster.values.findings import Finding
     from cluster.version import VERSION
     from tui.api.inspection import inspect
     from tui.api.recording import Recording
@@ -115,7 +115,7 @@ _MODULE_OF = {
     "ClusterError": "cluster.client.errors",
     "inspect": "tui.api.inspection",
     "Status": "tui.api.status",
-    "Finding": "cluster.findings",
+    "Finding": "cluster.values.findings",
     "Recording": "tui.api.recording",
     "ClusterView": "tui.view.model",
     "Fact": "cluster.facts",

@@ -191,13 +191,13 @@ async def _run(
 
     from cluster.api.server import HttpApi
     from cluster.inputs import Booted
-    from cluster.membership.members import NodeId
     from cluster.node import Node
     from cluster.runtime.driver import Driver
     from cluster.runtime.network import addresses
     from cluster.runtime.network.names import advertised_names, follow_names, resolve_own_addresses
     from cluster.runtime.node_log import LOG, run_operator_log
     from cluster.runtime.process import Ready, ShutdownRequests
+    from cluster.values.members import NodeId
 
     name, security = NodeId(options.name), _load_security(options)
     with ExitStack() as cleanup:

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 MS: Final = 1_000
 SECOND: Final = 1_000_000
 RECEIPTS_MAX: Final = 16
-"""Number of a key's latest writes whose receipts its record keeps (`cluster.store.receipts`). This
+"""Number of a key's latest writes whose receipts its record keeps (`cluster.values.receipts`). This
 limit and the next are constants, because all replicas must apply the same limits.
 """
 REPEAT_RECEIPTS_MAX: Final = 1_024

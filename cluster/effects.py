@@ -16,7 +16,6 @@ from msgspec import Struct
 
 from cluster.facts import Fact
 from cluster.inputs import RequestId, TimerKey
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     BroadcastItem,
     Packet,
@@ -25,10 +24,11 @@ from cluster.messages import (
     RoomResponse,
     WriteResponse,
 )
-from cluster.rooms.jobs import RoomJob, WorkerNotice
-from cluster.snapshot import RoomRow
-from cluster.store.versions import Record
-from cluster.streams.pipeline import FlowEntry, StageRow
+from cluster.values.members import Address, NodeId
+from cluster.values.pipelines import FlowEntry, StageRow
+from cluster.values.room_jobs import RoomJob, WorkerNotice
+from cluster.values.snapshot import RoomRow
+from cluster.values.versions import Record
 
 Channel = Literal["datagram", "stream"]
 
@@ -261,7 +261,7 @@ class Records(Protocol):
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
         """Return about `bytes_max` bytes of a partition's records, starting after the key `after`.
 
-        Records are sorted by `cluster.store.versions.position`. The result contains at least one
+        Records are sorted by `cluster.values.versions.position`. The result contains at least one
         record if any remain.
         """
         ...

@@ -22,10 +22,10 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.faults import FaultKind
-from cluster.findings import Finding
-from cluster.membership.members import Address, Claim, MemberState, NodeId
-from cluster.observed import (
+from cluster.values.faults import FaultKind
+from cluster.values.findings import Finding
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.observed import (
     LinkTraffic,
     NamedProcess,
     NodeRecovery,
@@ -33,8 +33,9 @@ from cluster.observed import (
     ObservedRing,
     SkippedCheck,
 )
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import (
+from cluster.values.pipelines import StageRow, Way
+from cluster.values.rooms import Token
+from cluster.values.snapshot import (
     NO_MASTER,
     NO_OPERATIONS,
     NO_ROOMS,
@@ -58,7 +59,6 @@ from cluster.snapshot import (
     TreeComparison,
     VotingState,
 )
-from cluster.streams.pipeline import StageRow, Way
 
 Basis = Literal["reported", "inferred", "polled"]
 
@@ -1073,7 +1073,7 @@ class RoomCounted(Struct, frozen=True, array_like=True, tag="room.count"):
 
     room: str
     keep: str
-    """The room's durability mode (`cluster.rooms.behaviour.Keep`)."""
+    """The room's durability mode (`cluster.values.rooms.Keep`)."""
     acknowledged: int
     """Number of answers that the room had acknowledged to this client."""
     held: int

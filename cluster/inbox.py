@@ -13,11 +13,9 @@ from typing import Final, get_args
 
 from cluster.config import Config
 from cluster.inputs import Received, Rejected
-from cluster.masters.policy import PolicyMessage
 from cluster.membership.founders import describe_founders
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import ViewExchange
-from cluster.membership.members import ALIVE, Claim, NodeId
 from cluster.membership.membership import Membership
 from cluster.membership.probe import Prober
 from cluster.messages import (
@@ -63,18 +61,20 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.report import NodeReport
-from cluster.rooms.behaviour import fence_text
 from cluster.rooms.router import RoomMessage, RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
 from cluster.store.drain import Drain
 from cluster.store.hints import Hints
 from cluster.store.operations import ReplyTo
+from cluster.store.policy import PolicyMessage
 from cluster.store.replica import Replica
 from cluster.store.tombstones import Reaper
 from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
+from cluster.values.members import ALIVE, Claim, NodeId
+from cluster.values.rooms import fence_text
 
 _MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
 _PeerMessage = Forward | Forwarded | Fetch | FetchPage | DrainAsk | DrainAnswer

@@ -7,8 +7,6 @@ from typing import Literal, NewType
 from msgspec import Struct
 
 from cluster.facts import DropReason
-from cluster.faults import FaultKind
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -17,9 +15,11 @@ from cluster.messages import (
     RoomRequest,
     UpdateRequest,
 )
-from cluster.rooms.jobs import WorkerReport
-from cluster.snapshot import PathProblem
-from cluster.streams.pipeline import FlowSpec
+from cluster.values.faults import FaultKind
+from cluster.values.members import Address, NodeId
+from cluster.values.pipelines import FlowSpec
+from cluster.values.room_jobs import WorkerReport
+from cluster.values.snapshot import PathProblem
 
 RequestId = NewType("RequestId", int)
 """Identifier of a request. The driver chooses it, and it is unique among the pending requests."""

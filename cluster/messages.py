@@ -12,7 +12,8 @@ from typing import Annotated, Final, Literal
 from msgspec import Meta, Struct
 
 from cluster.facts import RefusalCode
-from cluster.membership.members import (
+from cluster.values.crdt import Update
+from cluster.values.members import (
     NOBODY,
     Address,
     Claim,
@@ -22,12 +23,11 @@ from cluster.membership.members import (
     NodeId,
     WireAddress,
 )
-from cluster.rooms.behaviour import NO_TOKEN, BehaviourName, Keep, RoomName, Token
-from cluster.snapshot import RoomRow
-from cluster.store.crdt import Update
-from cluster.store.receipts import Receipts, WriteId
-from cluster.store.versions import ClientContext, Context, Versions
-from cluster.streams.pipeline import FlowEntry, FlowName
+from cluster.values.pipelines import FlowEntry, FlowName
+from cluster.values.receipts import Receipts, WriteId
+from cluster.values.rooms import NO_TOKEN, BehaviourName, Keep, RoomName, Token
+from cluster.values.snapshot import RoomRow
+from cluster.values.versions import ClientContext, Context, Versions
 
 # These field types are shared by many messages. A packet that exceeds their limits is malformed.
 Number = Annotated[int, Meta(ge=-(2**62), le=2**62)]
@@ -193,7 +193,7 @@ class PutRequest(Struct, frozen=True, array_like=True, gc=False, tag=20):
     trace: bool | None = None
     """Whether to trace this operation. None leaves the decision to sampling."""
     write_id: WriteId | None = None
-    """The identity that all attempts of this write share (see `cluster.store.receipts`)."""
+    """The identity that all attempts of this write share (see `cluster.values.receipts`)."""
     receipts: Receipts = ()
     """The receipts of the room calls that this write of a room's record includes."""
 
@@ -293,7 +293,7 @@ class Refusal(Struct, frozen=True, array_like=True, tag=25):
     detail: str
     fence: Count = 0
     """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
-    this field, so read it through `cluster.rooms.behaviour.read_fence`."""
+    this field, so read it through `cluster.values.rooms.read_fence`."""
 
 
 class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
@@ -316,7 +316,7 @@ class RoomRequest(Struct, frozen=True, array_like=True, tag=60):
     is unknown.
     """
     write_id: WriteId | None = None
-    """The identity that all attempts of this request share (see `cluster.store.receipts`)."""
+    """The identity that all attempts of this request share (see `cluster.values.receipts`)."""
 
 
 class RoomResponse(Struct, frozen=True, array_like=True, tag=61):
@@ -379,7 +379,7 @@ class ReplicaWritten(Struct, frozen=True, array_like=True, gc=False, tag=7):
     refused: str = ""
     fence: Count = 0
     """The number of the fencing token that forbids the write, or 0. Nodes of release 0.1 don't send
-    this field, so read it through `cluster.rooms.behaviour.read_fence`."""
+    this field, so read it through `cluster.values.rooms.read_fence`."""
 
 
 REPAIR_NUMBERS: Final = -(2**60)
@@ -433,7 +433,7 @@ class Forward(Struct, frozen=True, array_like=True, tag=10):
     """A client's write that a non-owner forwards to an owner of the key. The response is
     `Forwarded`.
 
-    Only a node that stores the key may create a new version of it (see `cluster.store.versions`).
+    Only a node that stores the key may create a new version of it (see `cluster.values.versions`).
     """
 
     number: Number

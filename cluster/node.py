@@ -59,11 +59,10 @@ from cluster.inputs import (
 )
 from cluster.masters.failover import Failover
 from cluster.masters.fixed import Primary, SingleMaster
+from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.majority import Majority
-from cluster.masters.policy import ForwardedRequests, Masterless, Policy
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import ViewExchange
-from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.membership.probe import Prober
 from cluster.messages import (
@@ -76,7 +75,6 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.report import NodeReport, ReportSources
-from cluster.rooms.jobs import WorkerReport
 from cluster.rooms.router import RoomService
 from cluster.store.antientropy import AntiEntropy, MisplacedCopies
 from cluster.store.coordinator import Coordinator
@@ -85,14 +83,17 @@ from cluster.store.hints import Hints
 from cluster.store.merkle import Leaves, Trees
 from cluster.store.operations import ReplyTo
 from cluster.store.placement import Placement
+from cluster.store.policy import Masterless, Policy
 from cluster.store.replica import RecordCache, Replica
 from cluster.store.ring import Ring
 from cluster.store.tombstones import ReapedKeys, Reaper
 from cluster.store.transfer import Transfers
-from cluster.store.versions import Record
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.room_jobs import WorkerReport
+from cluster.values.versions import Record
 
 
 class Node:

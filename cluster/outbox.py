@@ -30,8 +30,8 @@ from cluster.effects import (
 )
 from cluster.facts import Fact, FactId, MessageReceived, MessageSent, Payload
 from cluster.inputs import RequestId, TimerKey
-from cluster.membership.members import NOBODY, Address, Claim, NodeId
 from cluster.messages import KINDS, BroadcastItem, Compound, Message, Packet
+from cluster.values.members import NOBODY, Address, Claim, NodeId
 
 NUMBERS_PER_MS = 4_096
 """Request numbers reserved per millisecond of boot epoch. A node issues fewer requests than this

@@ -17,7 +17,6 @@ from cluster.membership.identity import format_cluster_name
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
 from cluster.rooms.router import RoomService
-from cluster.snapshot import OperationRates, RecentOperations, TreeComparison
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
 from cluster.store.drain import Drain
@@ -25,6 +24,7 @@ from cluster.store.hints import Hints
 from cluster.store.placement import Placement
 from cluster.store.transfer import Transfers
 from cluster.streams.topics import Topics
+from cluster.values.snapshot import OperationRates, RecentOperations, TreeComparison
 
 REFUSALS_MAX = 64
 OTHER_SECRETS_MAX = 64

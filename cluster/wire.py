@@ -16,9 +16,9 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.config import FRAME_BYTES_MAX
-from cluster.membership.members import NOBODY
 from cluster.messages import ClientCall, Compound, Origin, Packet, ReplicaWrite
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NOBODY
 
 LENGTH_BYTES: Final = 4
 _LENGTH: Final = Layout(">I")

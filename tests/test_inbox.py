@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from cluster.effects import Persist, PutRecord
 from cluster.inbox import MESSAGE_HANDLERS
 from cluster.inputs import Received
-from cluster.membership.members import Address
 from cluster.messages import Compound, Message, ReplicaWrite
 from cluster.store.ring import partition_of
-from cluster.store.versions import EMPTY, merge, put
+from cluster.values.members import Address
+from cluster.values.versions import EMPTY, merge, put
 from tests.world import World
 
 KEY = b"key"

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 from msgspec import Meta, Struct
 
-from cluster.streams.pipeline import FlowName
 from cluster.undecodable import UNDECODABLE, describe_validation_error
+from cluster.values.pipelines import FlowName
 
 
 class Order(Struct):

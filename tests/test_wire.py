@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.membership.members import Address, NodeId
 from cluster.messages import ClientCall, Compound, Hello, Packet, Ping, PutRequest, ReplicaWrite
-from cluster.store.versions import EMPTY
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import EMPTY
 from cluster.wire import Deframer, MalformedMessageError, decode, encode, encode_frame
 
 PACKETS = (

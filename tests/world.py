@@ -16,7 +16,6 @@ from cluster.config import DEMO, SECOND, Config
 from cluster.effects import DeliverToListeners, DiskWrite, Response, Send
 from cluster.facts import Fact
 from cluster.inputs import Input, Request, RequestId
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import Packet
 from cluster.node import Node
 from cluster.sim import simulator
@@ -24,6 +23,7 @@ from cluster.sim.network import LinkConditions
 from cluster.sim.simulator import START as START
 from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
+from cluster.values.members import MemberState, NodeId
 
 T = TypeVar("T")
 _encode = msgspec.msgpack.Encoder().encode

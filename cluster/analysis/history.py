@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from cluster.analysis.masters import MasterSpan
 from cluster.config import SECOND
-from cluster.membership.members import NOBODY, NodeId
+from cluster.values.members import NOBODY, NodeId
 
 OperationKind = Literal["write", "read", "delete", "count", "add", "remove", "call"]
 """Type of a client operation. `write`, `read` and `delete` apply to registers. `count` increments a

@@ -23,7 +23,7 @@ from cluster.facts import (
     TermEnded,
     WritesDiscarded,
 )
-from cluster.membership.members import NOBODY, NodeId
+from cluster.values.members import NOBODY, NodeId
 
 
 class MasterSpan(Struct, frozen=True):

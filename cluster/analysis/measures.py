@@ -19,7 +19,7 @@ from cluster.analysis.losses import (
     counts_missing,
 )
 from cluster.analysis.masters import dual_master_us, shared_terms
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 class KeyMoves(Struct, frozen=True):

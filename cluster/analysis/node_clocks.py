@@ -24,7 +24,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 OFF_US: Final = 1_500_000
 """Clock offset in microseconds above which times are corrected. It is much shorter than the period

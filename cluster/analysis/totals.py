@@ -24,7 +24,7 @@ from cluster.facts import (
     SuspicionRaised,
     TombstonesReaped,
 )
-from cluster.snapshot import DurationBuckets
+from cluster.values.snapshot import DurationBuckets
 
 CountedEvent = Literal[
     "suspicions", "stalls", "disk_refusals", "read_repairs", "hints_expired", "tombstones_reaped"

@@ -14,7 +14,6 @@ from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING, Final, cast
 
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     ClientAnswer,
     ClientCall,
@@ -29,10 +28,11 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.snapshot import RingTable
-from cluster.store.crdt import Update
 from cluster.store.ring import partition_of
-from cluster.store.versions import Context
+from cluster.values.crdt import Update
+from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import RingTable
+from cluster.values.versions import Context
 from cluster.wire import Deframer, MalformedMessageError, decode, encode_call, encode_calls
 
 TIMEOUT_S: Final = 6.0

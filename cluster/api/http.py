@@ -21,10 +21,10 @@ from cluster.api.preconditions import CONDITION_HEADERS, Conditions, parse_condi
 from cluster.config import Config
 from cluster.effects import Response
 from cluster.facts import Fact
-from cluster.faults import FaultKind
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastItem, Refusal
+from cluster.values.faults import FaultKind
+from cluster.values.members import NodeId
 
 JSON: Final = "application/json"
 RAW: Final = "application/octet-stream"

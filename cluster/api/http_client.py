@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from cluster.facts import Fact, SnapshotTaken
-    from cluster.membership.members import Address
+    from cluster.values.members import Address
 
 # --- credentials ----------------------------------------------------------------------------------
 

@@ -25,7 +25,6 @@ from cluster.api.http import (
     request_node,
 )
 from cluster.facts import Fact
-from cluster.faults import DELAY_MS_MAX, FAULTS, FaultKind
 from cluster.inputs import (
     DrainCommand,
     ForgetCommand,
@@ -34,8 +33,9 @@ from cluster.inputs import (
     SnapshotQuery,
     TransferCommand,
 )
-from cluster.membership.members import Address, NodeId
 from cluster.undecodable import UNDECODABLE, describe_validation_error
+from cluster.values.faults import DELAY_MS_MAX, FAULTS, FaultKind
+from cluster.values.members import Address, NodeId
 
 RESOLVE_S: Final = 2.0
 MESSAGE_PACK: Final = "application/msgpack"

@@ -1,7 +1,7 @@
 """The `/kv/KEY` route, which reads and writes one key. Its design follows Riak's HTTP API.
 
 A body is raw bytes with a content type. Typed values are returned as JSON. To update one, send a
-POST with `?type=` and a body that `cluster.store.crdt` accepts:
+POST with `?type=` and a body that `cluster.values.crdt` accepts:
 
 - `counter`: `{"add": 5}`. A negative number decrements the counter.
 - `set`: `{"add": ["a", "b"]}` or `{"remove": ["a"]}`.
@@ -50,7 +50,6 @@ from cluster.api.http import (
 )
 from cluster.api.preconditions import CONDITION_HEADERS, Conditions
 from cluster.api.write_ids import parse_write_id
-from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -60,11 +59,13 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.rooms.behaviour import decode_checkpoint
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_satisfied
-from cluster.store.crdt import TYPES, Shown, TypeName, Update, decode, plain, type_name, typed
 from cluster.store.operations import WriteRequest
-from cluster.store.versions import (
+from cluster.undecodable import UNDECODABLE
+from cluster.values.crdt import TYPES, Shown, TypeName, Update, decode, plain, type_name, typed
+from cluster.values.members import NodeId
+from cluster.values.rooms import decode_checkpoint
+from cluster.values.versions import (
     ClientContext,
     Context,
     CopyShown,
@@ -76,7 +77,6 @@ from cluster.store.versions import (
     live_siblings,
     replica_of,
 )
-from cluster.undecodable import UNDECODABLE
 
 
 def parse_update(kind: str, body: bytes) -> Update:

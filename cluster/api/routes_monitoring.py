@@ -21,8 +21,8 @@ from cluster.api.http import (
 )
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import DurationBuckets, RoomState, bucket_midpoint
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import DurationBuckets, RoomState, bucket_midpoint
 
 if TYPE_CHECKING:
     from prometheus_client.core import Metric

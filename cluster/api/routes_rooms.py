@@ -44,11 +44,11 @@ from cluster.api.routes_streams import TopicFeeds
 from cluster.api.write_ids import parse_write_id
 from cluster.effects import ClusterRooms
 from cluster.inputs import RoomsQuery
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastItem, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Keep, Token, room_topic
-from cluster.snapshot import RoomRow, RoomState
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NodeId
+from cluster.values.rooms import ROOM_NAME_PATTERN, Keep, Token, room_topic
+from cluster.values.snapshot import RoomRow, RoomState
 
 
 class TokenShown(Struct, frozen=True, order=True):

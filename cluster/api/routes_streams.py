@@ -46,9 +46,9 @@ from cluster.inputs import (
     TopicQuery,
 )
 from cluster.messages import TOPIC_CHARACTERS_MAX, BroadcastItem, Refusal
-from cluster.rooms.behaviour import ROOM_NAME_PATTERN, ROOM_TOPICS
-from cluster.streams.pipeline import FLOW_NAME_PATTERN, FlowEntry, FlowSpec
 from cluster.undecodable import UNDECODABLE, describe_validation_error
+from cluster.values.pipelines import FLOW_NAME_PATTERN, FlowEntry, FlowSpec
+from cluster.values.rooms import ROOM_NAME_PATTERN, ROOM_TOPICS
 
 Frame = Callable[[BroadcastItem], str]
 """A function that encodes a message as the text frame that subscribers receive."""

@@ -8,7 +8,7 @@ from typing import Final
 from cluster.api.http import HttpError, HttpRequest
 from cluster.client.protocol import REPEAT_HEADER, WRITE_ID_HEADER
 from cluster.config import MS
-from cluster.store.receipts import WriteId, derive_write_id
+from cluster.values.receipts import WriteId, derive_write_id
 
 _IDENTIFIER: Final = re.compile(r"[!-~]{1,128}")
 _MILLISECONDS: Final = re.compile(r"[0-9]{1,12}")

@@ -9,7 +9,7 @@ A failed attempt has one of three outcomes:
   later attempt succeeds, it raises `OutcomeUnknownError`.
 
 All attempts of an idempotent change carry the same random identifier, so the cluster applies the
-change once, even if an abandoned attempt arrives much later (see `cluster.store.receipts`).
+change once, even if an abandoned attempt arrives much later (see `cluster.values.receipts`).
 
 This module does no I/O. An operation is a generator that yields attempts and pauses, and the client
 sends back the result of each.

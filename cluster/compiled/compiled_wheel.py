@@ -29,7 +29,7 @@ CORE = (
     "cluster/outbox.py",
     "cluster/report.py",
     "cluster/wire.py",
-    "cluster/masters/policy.py",
+    "cluster/store/policy.py",
     "cluster/membership/*.py",
     "cluster/rooms/registry.py",
     "cluster/sim/disk.py",

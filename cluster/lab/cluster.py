@@ -65,8 +65,8 @@ from cluster.lab.readiness import (
     wait_for_all,
 )
 from cluster.lab.undo import UndoStack, UndoStep
-from cluster.membership.members import Address, NodeId
 from cluster.runtime.storage.datadir import describe_lock_conflict
+from cluster.values.members import Address, NodeId
 
 _lab_numbers: Final = count(1)
 

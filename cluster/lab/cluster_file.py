@@ -13,8 +13,8 @@ from cluster.config import (
 )
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NodeId
 
 CLUSTER_FILE: Final = "architecture.json"
 _decoder = msgspec.json.Decoder(ArchitectureConfig)

@@ -10,10 +10,10 @@ from msgspec import Struct
 
 from cluster.api.client import PeerClient
 from cluster.lab.processes import NodeAddresses
-from cluster.membership.members import Address, NodeId
 from cluster.messages import PutRequest, ReadResponse, WriteResponse
-from cluster.store.receipts import ID_BYTES, WriteId
-from cluster.store.versions import Context
+from cluster.values.members import Address, NodeId
+from cluster.values.receipts import ID_BYTES, WriteId
+from cluster.values.versions import Context
 
 PutResult = Literal["acknowledged", "refused", "maybe"]
 

@@ -27,7 +27,6 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName, ProfileName
 from cluster.facts import Fact, ProcessObserved, RoomCounted
-from cluster.faults import FaultOrder
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import PeerConnections
 from cluster.lab.directory import stored_cluster_name
@@ -38,9 +37,10 @@ from cluster.lab.options import DemoOptions
 from cluster.lab.processes import Ready
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import RoomPlayers, RoomsOptions
-from cluster.membership.members import Address, NodeId
-from cluster.rooms.behaviour import Keep
 from cluster.runtime.process import signals_to_handle
+from cluster.values.faults import FaultOrder
+from cluster.values.members import Address, NodeId
+from cluster.values.rooms import Keep
 
 QUIZ_KEYS_MAX = 20_000
 """Number of distinct quiz keys, after which new answers overwrite old ones. The workload remembers
@@ -138,7 +138,7 @@ class Demo:
     # --- actions, which return a status message or raise LabError -------------------------------
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        """Run a fault command from `cluster.faults`, and return a status message.
+        """Run a fault command from `cluster.values.faults`, and return a status message.
 
         `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
         `slow` takes a node and a delay in milliseconds.

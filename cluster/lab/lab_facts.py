@@ -11,8 +11,8 @@ from typing import Final
 
 from cluster.errors import ClassifiedError
 from cluster.facts import Fact, Payload
-from cluster.membership.members import NodeId
 from cluster.runtime import clock
+from cluster.values.members import NodeId
 
 LAB: Final = NodeId("lab")
 

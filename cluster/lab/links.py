@@ -20,11 +20,11 @@ from msgspec import Struct
 
 from cluster.api.http_client import LocalApiClient
 from cluster.facts import FaultHealed, FaultInjected
-from cluster.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
-from cluster.membership.members import Address, NodeId, natural_order
+from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind
+from cluster.values.members import Address, NodeId, natural_order
 
 # --- fault requests ---------------------------------------------------------------------------------
 

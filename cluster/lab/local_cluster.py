@@ -23,7 +23,7 @@ from cluster.client.sync_client import Client
 from cluster.config import ArchitectureName
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
     from cluster.client.async_client import AsyncClient

@@ -28,7 +28,6 @@ from cluster.client.forking import hide_from_children
 from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import Address, NodeId, natural_order
 from cluster.runtime.process import (
     READY_WITHIN_S,
     Child,
@@ -38,6 +37,7 @@ from cluster.runtime.process import (
     send_signal,
 )
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address, NodeId, natural_order
 
 T = TypeVar("T")
 GUARD_ENDS_WITHIN_S = 2.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.facts import SnapshotTaken
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 class Progress:

@@ -30,7 +30,7 @@ from cluster.lab.connections import PlayerConnections, Reading
 from cluster.lab.lab_facts import LabFacts
 from cluster.lab.ledger import AnswerLedger, Audit
 from cluster.lab.processes import NodeAddresses
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 class QuizAnswer(Struct, frozen=True):

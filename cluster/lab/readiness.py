@@ -17,9 +17,9 @@ from cluster.lab.processes import (
     LabNodes,
 )
 from cluster.lab.progress import Progress
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.store.ring import build_layout
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address, MemberState, NodeId
 
 
 async def is_serving(

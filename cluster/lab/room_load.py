@@ -18,8 +18,8 @@ from cluster.lab.lab_facts import LabError
 from cluster.lab.processes import NodeAddresses
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
-from cluster.rooms.behaviour import Keep
-from cluster.store.receipts import ID_BYTES, WriteId
+from cluster.values.receipts import ID_BYTES, WriteId
+from cluster.values.rooms import Keep
 
 ROOM_TIMEOUT_S: Final = 1.5
 """Seconds to wait for a response before trying another node. This is longer than a room handoff."""

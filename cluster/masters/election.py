@@ -12,12 +12,12 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.effects import PutMeta, Records
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import Vote, VoteRequest
 from cluster.outbox import Outbox
-from cluster.snapshot import VoterRole, VotingState
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.snapshot import VoterRole, VotingState
 
 _STATE_KEY: Final = "promise"
 _MASK_BITS: Final = 53

@@ -16,9 +16,8 @@ from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta, Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded
 from cluster.inputs import TimerKey
-from cluster.masters.policy import ForwardedRequests, PolicyMessage
+from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.replication import MasterCopy, MasterWrites, copy_page
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
@@ -31,8 +30,10 @@ from cluster.messages import (
     Relayed,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
+from cluster.store.policy import PolicyMessage
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.snapshot import FollowedMaster, VotingState
 
 _TERM_KEY = "reign"
 """Metadata key of the highest known term."""

@@ -17,13 +17,14 @@ from collections.abc import Callable
 from cluster.config import ArchitectureConfig
 from cluster.facts import MasterChosen, Outcome
 from cluster.inputs import TimerKey
-from cluster.masters.policy import ForwardedRequests, PolicyMessage
-from cluster.membership.members import NodeId
+from cluster.masters.forwarding import ForwardedRequests
 from cluster.messages import Relayed
 from cluster.outbox import Outbox
-from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import ClientResponse, Operation, Operations
+from cluster.store.policy import PolicyMessage
 from cluster.store.ring import fixed_master
+from cluster.values.members import NodeId
+from cluster.values.snapshot import FollowedMaster, VotingState
 
 
 class SingleMaster:

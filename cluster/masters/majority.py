@@ -71,7 +71,7 @@ from cluster.effects import PutRecord, Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded, TermRefused
 from cluster.inputs import TimerKey
 from cluster.masters.election import Election
-from cluster.masters.policy import ForwardedRequests, PolicyMessage
+from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.replication import (
     CopyReader,
     MasterCopy,
@@ -82,7 +82,6 @@ from cluster.masters.replication import (
     restamp_record,
     stamp_of,
 )
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
@@ -97,9 +96,11 @@ from cluster.messages import (
     VoteRequest,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import FollowedMaster, VotingState
 from cluster.store.operations import Operation, Operations
-from cluster.store.versions import EMPTY, Record, Versions, with_receipts
+from cluster.store.policy import PolicyMessage
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.snapshot import FollowedMaster, VotingState
+from cluster.values.versions import EMPTY, Record, Versions, with_receipts
 
 
 class ReadIndex:

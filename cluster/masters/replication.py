@@ -9,7 +9,7 @@ clients and exports work without knowing about masters. It has one sibling, whos
 master and the term, and whose counter is the sequence number. A later write replaces the record
 instead of merging with it, and keeps only its receipts.
 
-The master never applies a write whose receipt it has (`cluster.store.receipts`). It replicates the
+The master never applies a write whose receipt it has (`cluster.values.receipts`). It replicates the
 record again with the same version, so the response waits until the earlier attempt is committed and
 its receipt is marked as repeated.
 """
@@ -26,7 +26,6 @@ from msgspec import Struct
 from cluster.config import ArchitectureConfig, Config, DataConfig
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import WritesDiscarded
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
@@ -41,11 +40,12 @@ from cluster.messages import (
 )
 from cluster.outbox import OnDisk, Outbox
 from cluster.store.conditions import check_precondition
-from cluster.store.crdt import UpdateRejection, update_versions
 from cluster.store.operations import Operation, Operations, WriteRequest
-from cluster.store.receipts import Receipt, ReceiptArchive, issue_receipt
 from cluster.store.ring import partition_of
-from cluster.store.versions import EMPTY, Context, Record, Sibling, Versions, with_receipts
+from cluster.values.crdt import UpdateRejection, update_versions
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
+from cluster.values.versions import EMPTY, Context, Record, Sibling, Versions, with_receipts
 
 
 class WriteStamp(NamedTuple):

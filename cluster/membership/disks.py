@@ -23,7 +23,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.membership.members import Claim, MemberState, NodeId
+from cluster.values.members import Claim, MemberState, NodeId
 
 DISKS_MAX: Final = 4_096
 """Maximum number of members whose commit counts are tracked. At the limit, all counts are

@@ -18,9 +18,9 @@ from zlib import crc32
 
 from cluster.config import SECOND
 from cluster.effects import PutMeta, Records
-from cluster.membership.members import NodeId, natural_order
 from cluster.messages import PushPull
 from cluster.outbox import Outbox
+from cluster.values.members import NodeId, natural_order
 
 SAVED_FOUNDERS: Final = "founders"
 """Metadata key of the stored list of founders."""

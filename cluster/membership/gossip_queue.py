@@ -5,10 +5,7 @@ from __future__ import annotations
 from math import ceil, log10
 from typing import Final
 
-from cluster.membership.members import (
-    Claim,
-    NodeId,
-)
+from cluster.values.members import Claim, NodeId
 
 CLAIM_BYTES_MIN: Final = 64
 """Minimum size of a membership update, in bytes. A packet with less free space is full."""

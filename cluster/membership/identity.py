@@ -23,11 +23,11 @@ import msgspec
 
 from cluster.effects import PutMeta, Records
 from cluster.inputs import Booted
-from cluster.membership.members import Claim
 from cluster.membership.membership import Membership
 from cluster.messages import Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Claim
 
 FOUNDER, NEWCOMER = "0", "1"
 SAVED_IDENTITY = "cluster"

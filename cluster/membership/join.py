@@ -17,17 +17,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MembershipConfig
-from cluster.membership.members import (
-    NOBODY,
-    Address,
-    Claim,
-    MemberState,
-    MemberTable,
-    NodeId,
-)
+from cluster.membership.member_table import MemberTable
 from cluster.membership.membership import Membership
 from cluster.messages import NOWHERE, Gossip, Packet, PushPull
 from cluster.outbox import Outbox
+from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
 
 NOTICE_INTERVAL_US = 200_000
 """Minimum interval between corrective messages to the same peer, in microseconds."""

@@ -27,7 +27,10 @@ from cluster.facts import MemberChanged, SuspicionRefuted, Via
 from cluster.membership.disks import DiskCommits, ReplacedDisks
 from cluster.membership.founders import Founders
 from cluster.membership.gossip_queue import Rumours
-from cluster.membership.members import (
+from cluster.membership.member_table import MemberTable
+from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
+from cluster.outbox import Outbox
+from cluster.values.members import (
     ALIVE,
     NAME_PATTERN,
     NOBODY,
@@ -35,12 +38,9 @@ from cluster.membership.members import (
     Address,
     Claim,
     MemberState,
-    MemberTable,
     NodeId,
 )
-from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
-from cluster.outbox import Outbox
-from cluster.snapshot import KnownMember
+from cluster.values.snapshot import KnownMember
 
 MEMBERS_MAX = 4_096
 """Maximum number of members that a node tracks, including dead and departed ones. At the limit, a

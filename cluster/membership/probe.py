@@ -21,10 +21,10 @@ from msgspec import Struct, field
 
 from cluster.config import MembershipConfig
 from cluster.facts import FactId, ProbeMissed
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.outbox import Outbox
+from cluster.values.members import Address, MemberState, NodeId
 
 PIGGYBACK_BYTES_MAX = 1_020
 """Bytes available for piggybacked membership updates in a 1,400-byte packet, after the envelope and

@@ -31,8 +31,9 @@ from cluster.facts import (
     SuspicionEvidence,
     SuspicionRaised,
 )
-from cluster.membership.members import Claim, MemberState, MemberTable, NodeId
+from cluster.membership.member_table import MemberTable
 from cluster.outbox import Outbox
+from cluster.values.members import Claim, MemberState, NodeId
 
 REFUSAL_VALID_US = 3 * SECOND
 """Time for which a refused connection counts as evidence of a crash, in microseconds."""

@@ -1,6 +1,6 @@
 """The receipts of the requests that a room has applied, so that it applies a repeated request once.
 
-They work like the receipts of a key (`cluster.store.receipts`). Each write of the room's record
+They work like the receipts of a key (`cluster.values.receipts`). Each write of the room's record
 adds them to that record, including the delete that closes the room, and a handoff carries them to
 the next node. A record therefore has the receipts of the calls that its state includes.
 
@@ -14,7 +14,7 @@ from collections import OrderedDict
 
 from cluster.config import ROOM_REPLIES_MAX, ROOM_REPLY_BYTES_MAX
 from cluster.messages import RoomRequest
-from cluster.store.receipts import (
+from cluster.values.receipts import (
     Receipts,
     find_receipts,
     issue_receipt,

@@ -25,7 +25,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from cluster.facts import NameClaimed, NameWon, RoomExited, RoomStarted, StartReason
-from cluster.membership.members import NOBODY, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     DeleteRequest,
@@ -40,20 +39,8 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import (
-    CONTENT_TYPE,
-    NO_TOKEN,
-    Behaviour,
-    CallbackContext,
-    Checkpoint,
-    Token,
-    UnknownMessageError,
-    decode_checkpoint,
-    encode_checkpoint,
-    room_key,
-)
+from cluster.rooms.behaviour import Behaviour, UnknownMessageError
 from cluster.rooms.call_receipts import CallReceipts, add_receipt, has_receipt
-from cluster.rooms.jobs import JobResult
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
@@ -66,10 +53,22 @@ from cluster.rooms.runner import (
     pop_expired,
 )
 from cluster.rooms.user_rooms import UserRooms, refusal_for
-from cluster.snapshot import RoomRow
 from cluster.store.operations import ClientResponse
-from cluster.store.receipts import Receipts, join_receipts, trim_receipts
-from cluster.store.versions import EMPTY, Context, Versions, join_contexts
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.receipts import Receipts, join_receipts, trim_receipts
+from cluster.values.room_jobs import JobResult
+from cluster.values.rooms import (
+    CONTENT_TYPE,
+    NO_TOKEN,
+    CallbackContext,
+    Checkpoint,
+    Token,
+    decode_checkpoint,
+    encode_checkpoint,
+    room_key,
+)
+from cluster.values.snapshot import RoomRow
+from cluster.values.versions import EMPTY, Context, Versions, join_contexts
 
 
 class ReceivedRoom(Struct, frozen=True):

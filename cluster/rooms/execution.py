@@ -12,9 +12,9 @@ import msgspec
 
 from cluster.config import RoomsConfig
 from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
-from cluster.rooms.jobs import JobFailure, JobResult, RoomJob, decode_result, failed
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, TookTooLongError, error_message
 from cluster.undecodable import UNDECODABLE
+from cluster.values.room_jobs import JobFailure, JobResult, RoomJob, decode_result, failed
 
 EVENTS_MAX: Final = RoomsConfig().mailbox_max
 """Maximum number of events that one callback can publish. If it publishes more, the oldest are

@@ -19,12 +19,12 @@ from collections.abc import Callable
 
 from cluster.config import SECOND
 from cluster.facts import NameLost, RoomMoveBegan, RoomMoved, RoomMoveFailed
-from cluster.membership.members import NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import Refusal, RoomHandoff, RoomHandoffAck, RoomResponse
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import NO_TOKEN
 from cluster.rooms.runner import RoomProcess, RoomRunner
+from cluster.values.members import NodeId
+from cluster.values.rooms import NO_TOKEN
 
 
 class Handoffs:

@@ -20,8 +20,8 @@ from cluster.config import SECOND
 from cluster.inputs import RequestId
 from cluster.outbox import Outbox
 from cluster.rooms.execution import WorkerBehaviour, execute_in_process
-from cluster.rooms.jobs import JobResult, RoomJob, WorkerNotice, WorkerReport
 from cluster.rooms.json_room import JsonBehaviour
+from cluster.values.room_jobs import JobResult, RoomJob, WorkerNotice, WorkerReport
 
 JOB_TIMER: Final = ("rooms", "job")
 IN_PROCESS_JOB_US: Final = 200

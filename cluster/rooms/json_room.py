@@ -21,15 +21,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.json_depth import MESSAGE_DEPTH_MAX, check_json_depth
-from cluster.rooms.behaviour import (
-    BEHAVIOUR_NAME_PATTERN,
-    CallbackContext,
-    CallbackResult,
-    CrashError,
-    RoomTimer,
-    UnknownMessageError,
-)
-from cluster.rooms.jobs import (
+from cluster.rooms.behaviour import CallbackResult, CrashError, RoomTimer, UnknownMessageError
+from cluster.undecodable import UNDECODABLE
+from cluster.values.room_jobs import (
     EVENT_BYTES_MAX,
     REMINDER_NAME_CHARS_MAX,
     REMINDER_US_MAX,
@@ -37,7 +31,7 @@ from cluster.rooms.jobs import (
     REMINDERS_MAX,
     REPLY_BYTES_MAX,
 )
-from cluster.undecodable import UNDECODABLE
+from cluster.values.rooms import BEHAVIOUR_NAME_PATTERN, CallbackContext
 
 __all__ = ("JsonRoom", "RoomContext", "UnknownMessageError")
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.config import RoomsConfig
-from cluster.rooms.jobs import JobResult
+from cluster.values.room_jobs import JobResult
 
 
 class _Failures(Struct):

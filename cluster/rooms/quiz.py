@@ -22,14 +22,13 @@ from msgspec import UNSET, Meta, Struct, UnsetType, structs
 from cluster.messages import RoomRequest
 from cluster.rooms.behaviour import (
     Behaviour,
-    CallbackContext,
     CallbackResult,
     CrashError,
-    Keep,
     RoomTimer,
     UnknownMessageError,
 )
 from cluster.undecodable import UNDECODABLE
+from cluster.values.rooms import CallbackContext, Keep
 
 REMEMBERED_QUESTIONS: Final = 2
 """Number of recent questions for which the room stores who answered, to detect duplicates. The

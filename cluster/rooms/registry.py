@@ -18,19 +18,12 @@ from msgspec import Struct
 
 from cluster.config import Config
 from cluster.effects import Records
-from cluster.membership.members import SUSPECT, NodeId
 from cluster.membership.membership import Membership
-from cluster.rooms.behaviour import (
-    NO_TOKEN,
-    Checkpoint,
-    Token,
-    decode_checkpoint,
-    room_key,
-    room_of,
-)
 from cluster.store.placement import Placement
 from cluster.store.ring import partition_of
-from cluster.store.versions import Record
+from cluster.values.members import SUSPECT, NodeId
+from cluster.values.rooms import NO_TOKEN, Checkpoint, Token, decode_checkpoint, room_key, room_of
+from cluster.values.versions import Record
 
 
 class RoomHomes:

@@ -24,8 +24,6 @@ from cluster.config import MS, Config, RoomsConfig
 from cluster.effects import ClusterRooms, Records
 from cluster.facts import SupervisorEscalated
 from cluster.inputs import RequestId, RoomsQuery, TimerKey
-from cluster.masters.policy import Policy
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Refusal,
@@ -42,18 +40,9 @@ from cluster.messages import (
     RoomWatch,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import (
-    NO_TOKEN,
-    ROOM_NAME_PATTERN,
-    ROOM_TOPICS,
-    Token,
-    decode_checkpoint,
-    room_topic,
-)
 from cluster.rooms.claims import ReceivedRoom, RoomClaims, misdirected
 from cluster.rooms.execution import WorkerBehaviour
 from cluster.rooms.handoff import Handoffs
-from cluster.rooms.jobs import WorkerReport
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
 from cluster.rooms.registry import RoomHomes, RoomRegistry
@@ -68,12 +57,23 @@ from cluster.rooms.runner import (
     StateHeirs,
     Supervisor,
 )
-from cluster.snapshot import RoomCode, RoomCounts, RoomRow
 from cluster.store.coordinator import Coordinator
 from cluster.store.placement import Placement
-from cluster.store.receipts import derive_write_id
-from cluster.store.versions import Record
+from cluster.store.policy import Policy
 from cluster.streams.topics import Topics
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.receipts import derive_write_id
+from cluster.values.room_jobs import WorkerReport
+from cluster.values.rooms import (
+    NO_TOKEN,
+    ROOM_NAME_PATTERN,
+    ROOM_TOPICS,
+    Token,
+    decode_checkpoint,
+    room_topic,
+)
+from cluster.values.snapshot import RoomCode, RoomCounts, RoomRow
+from cluster.values.versions import Record
 
 HOPS_MAX = 8
 """Number of redirects after which a call pauses before it is sent again, because the nodes' views

@@ -22,7 +22,6 @@ from msgspec import Struct, field
 
 from cluster.config import RoomsConfig
 from cluster.facts import ExitReason, NameClaimed, NameFenced, RoomCheckpointed, RoomExited
-from cluster.membership.members import NOBODY, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     DeleteRequest,
@@ -35,29 +34,27 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import (
+from cluster.rooms.behaviour import Behaviour, CallbackResult, CrashError, UnknownMessageError
+from cluster.rooms.call_receipts import CallReceipts, add_receipt
+from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.registry import RoomHomes, RoomRegistry
+from cluster.store.coordinator import Coordinator
+from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.receipts import Receipts
+from cluster.values.rooms import (
     CONTENT_TYPE,
     NO_TOKEN,
-    Behaviour,
     CallbackContext,
-    CallbackResult,
     Checkpoint,
-    CrashError,
     Keep,
     Token,
-    UnknownMessageError,
     encode_checkpoint,
     read_fence,
     room_key,
 )
-from cluster.rooms.call_receipts import CallReceipts, add_receipt
-from cluster.rooms.json_room import JsonBehaviour
-from cluster.rooms.registry import RoomHomes, RoomRegistry
-from cluster.snapshot import RoomCounts, RoomRow
-from cluster.store.coordinator import Coordinator
-from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
-from cluster.store.receipts import Receipts
-from cluster.store.versions import Context, join_contexts
+from cluster.values.snapshot import RoomCounts, RoomRow
+from cluster.values.versions import Context, join_contexts
 
 # Supervision decides which rooms are restarted after a crash, and when to stop restarting a room.
 #

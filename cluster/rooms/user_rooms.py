@@ -21,9 +21,12 @@ from msgspec.structs import replace
 from cluster.facts import RoomExited
 from cluster.messages import Refusal
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import CallbackContext, CallbackResult, Checkpoint, Keep, RoomTimer
+from cluster.rooms.behaviour import CallbackResult, RoomTimer
 from cluster.rooms.job_queue import JobQueue, PendingJob
-from cluster.rooms.jobs import (
+from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.quarantine import FailureCounts, quarantine_message
+from cluster.rooms.runner import PendingCallbacks, RoomProcess, RoomRunner
+from cluster.values.room_jobs import (
     MEMORY_STATE_BYTES_MAX,
     REMINDERS_MAX,
     Callback,
@@ -31,10 +34,8 @@ from cluster.rooms.jobs import (
     RoomJob,
     failed,
 )
-from cluster.rooms.json_room import JsonBehaviour
-from cluster.rooms.quarantine import FailureCounts, quarantine_message
-from cluster.rooms.runner import PendingCallbacks, RoomProcess, RoomRunner
-from cluster.store.versions import Context
+from cluster.values.rooms import CallbackContext, Checkpoint, Keep
+from cluster.values.versions import Context
 
 
 class UserRooms:

@@ -32,7 +32,6 @@ from cluster.effects import (
     SetTimer,
 )
 from cluster.facts import DropReason, Fact, MessageDropped
-from cluster.faults import FaultKind
 from cluster.inputs import (
     CorruptionFound,
     CorruptionKind,
@@ -54,7 +53,6 @@ from cluster.inputs import (
     TimerFired,
     TimerKey,
 )
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     DeleteRequest,
     Hello,
@@ -84,6 +82,8 @@ from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
 from cluster.runtime.storage.store import Store
 from cluster.runtime.timers import Timers
+from cluster.values.faults import FaultKind
+from cluster.values.members import Address, NodeId
 
 if TYPE_CHECKING:
     from cluster.encryption import Keyring

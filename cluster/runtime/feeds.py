@@ -16,8 +16,8 @@ import msgspec
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import SECOND, SpreadConfig
 from cluster.facts import Fact, FactsLost, read_fact
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastItem
+from cluster.values.members import NodeId
 
 
 class FactLog:

@@ -29,7 +29,7 @@ from cluster.facts import (
     StallNoticed,
     SuspicionRefuted,
 )
-from cluster.membership.members import MemberState
+from cluster.values.members import MemberState
 
 if TYPE_CHECKING:
     from cluster.runtime.driver import Driver

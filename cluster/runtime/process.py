@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from msgspec import Struct
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 
 GC_THRESHOLDS: Final = (20_000, 20, 100)
 """Garbage collector thresholds. Messages create many objects but few cycles, and these values

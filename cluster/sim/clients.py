@@ -23,7 +23,6 @@ from cluster.analysis.history import ClientOperation, OperationKind, OperationLo
 from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -35,8 +34,9 @@ from cluster.messages import (
 )
 from cluster.sim.options import WorldOptions
 from cluster.sim.simulator import RandomStreams
-from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, typed
-from cluster.store.versions import EMPTY, Context, Versions
+from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, typed
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, Context, Versions
 
 REFUSED_US: Final = MS
 """Time until a client sees that a connection is refused."""

@@ -19,12 +19,12 @@ from msgspec import Struct
 from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.node import Node
 from cluster.sim.simulator import World
 from cluster.store.ring import build_layout, partition_of
-from cluster.store.versions import Versions, fingerprint
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions, fingerprint
 
 POLL_INTERVAL_US: Final = 20 * MS
 """Simulated time between checks of a condition. Some checks visit every partition of every node."""

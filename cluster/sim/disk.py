@@ -24,10 +24,10 @@ from cluster.effects import (
     PutMeta,
     PutRecord,
 )
-from cluster.membership.members import NodeId
-from cluster.store import versions
 from cluster.store.merkle import ROW_BYTES
-from cluster.store.versions import Record, leaf_range
+from cluster.values import versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Record, leaf_range
 
 SYNC_US: Final = (200, 2_000)
 """Minimum and maximum duration of a commit, typical of a disk with a battery-backed cache."""

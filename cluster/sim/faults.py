@@ -7,7 +7,7 @@ The durability guarantees assume that fewer than W nodes lose data. Only the nod
 therefore ever lose a disk or a record, so one of the W replicas of every acknowledged write
 survives.
 
-To add a fault, name it in `cluster.faults.FAULTS`, define its targets and actions in
+To add a fault, name it in `cluster.values.faults.FAULTS`, define its targets and actions in
 `SIMULATED_FAULTS`, and give it a frequency in `cluster.sim.schedules`.
 """
 
@@ -24,13 +24,13 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
-from cluster.faults import FAULTS, FaultKind, LastingFault
 from cluster.inputs import ForgetCommand
-from cluster.membership.members import NodeId
 from cluster.sim.disk import SYNC_US, Disk
 from cluster.sim.network import LinkConditions
 from cluster.sim.options import WorldOptions
 from cluster.sim.simulator import EPOCH_US, RandomStreams, World
+from cluster.values.faults import FAULTS, FaultKind, LastingFault
+from cluster.values.members import NodeId
 
 
 class Episode(Struct, frozen=True):

@@ -50,13 +50,10 @@ from cluster.facts import (
     WatchSampled,
     WorkloadCounted,
 )
-from cluster.faults import BY_ORDER, DELAY_MS_MAX, LOST_PERCENT_MAX, FaultOrder, LastingFault
 from cluster.inputs import DrainCommand, SnapshotQuery
-from cluster.membership.members import Claim, MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest, RoomRequest, RoomResponse
 from cluster.node import SAVED_STATE, SavedState
 from cluster.rooms import quiz as short
-from cluster.rooms.behaviour import Keep
 from cluster.sim.clients import KeyClients, KeyOperation
 from cluster.sim.faults import Episode, EpisodeInjector, node_names
 from cluster.sim.manual_requests import (
@@ -69,7 +66,10 @@ from cluster.sim.manual_requests import (
 from cluster.sim.options import FaultsName, draw_options
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
-from cluster.store.versions import Context, Versions
+from cluster.values.faults import BY_ORDER, DELAY_MS_MAX, LOST_PERCENT_MAX, FaultOrder, LastingFault
+from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.rooms import Keep
+from cluster.values.versions import Context, Versions
 
 READS: Final = 0.2
 REFUSED_PAUSE_US: Final = 20 * MS

@@ -31,15 +31,15 @@ from cluster.facts import (
     RingChanged,
     SuspicionRefuted,
 )
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients import KeyClients, KeyLog, KeyOperation, values_of
 from cluster.sim.faults import Episode
 from cluster.sim.simulator import FAULT_SOURCE, Host, World
-from cluster.snapshot import RingTable
-from cluster.store.crdt import TYPE_OF, CounterAdd, SetAdd, Shown, typed
 from cluster.store.ring import partition_of
-from cluster.store.versions import Context, Sibling, Versions, was_ever_written
+from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown, typed
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
+from cluster.values.versions import Context, Sibling, Versions, was_ever_written
 
 
 class SimConfig(Struct, frozen=True):

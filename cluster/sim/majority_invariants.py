@@ -12,12 +12,12 @@ from typing import Final
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.facts import Fact, MasterChosen, TermBegan
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest
 from cluster.sim.clients import CLIENT_TIMEOUT_US, KeyClients, SeededNodes, values_of
 from cluster.sim.invariants import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.options import WorldOptions
-from cluster.store.versions import Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
 
 READ_SHARE: Final = 0.5
 

@@ -14,12 +14,12 @@ from msgspec import Struct
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.facts import Fact, FactId, MessageReceived, MessageSent, OperationStarted
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
 from cluster.outbox import format_key
 from cluster.sim.simulator import World
 from cluster.store.ring import partition_of
-from cluster.store.versions import Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
 
 TIMEOUT_US: Final = 12 * SECOND
 """Time until a request is abandoned. It covers a read and a write that both reach a node's deadline."""

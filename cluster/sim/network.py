@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from cluster.config import SECOND
 from cluster.inputs import LinkClosed, Received
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
     from cluster.sim.simulator import Host, World

@@ -24,9 +24,9 @@ from cluster.config import (
     RingConfig,
     RoomsConfig,
 )
-from cluster.rooms.behaviour import Keep
 from cluster.sim.network import LinkConditions
 from cluster.sim.simulator import RandomStreams
+from cluster.values.rooms import Keep
 
 # --- rooms, which use their own random stream so that they don't affect other options -----------------
 

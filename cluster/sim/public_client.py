@@ -23,7 +23,7 @@ from cluster.inputs import Request
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, UpdateRequest
 from cluster.sim.clients import KeyClients, KeyOperation, NoResponse
 from cluster.sim.http_routes import serve
-from cluster.store.crdt import CounterAdd, SetAdd, SetRemove
+from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 
 ADDRESSES_MAX: Final = 4
 """Number of nodes that a client knows for each operation."""

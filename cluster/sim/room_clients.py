@@ -12,11 +12,11 @@ from typing import Any, Final, Literal, Protocol
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.messages import Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import NO_TOKEN, Token
 from cluster.rooms.quiz import CHOICES_MAX
 from cluster.sim.clients import Clients, TriedOperation
 from cluster.sim.options import RoomsDrawn, SimulatedRoom
 from cluster.sim.simulator import World
+from cluster.values.rooms import NO_TOKEN, Token
 
 RoomWish = Literal["open", "ask", "join", "answer", "cheer", "scores", "crash", "close"]
 CHOICES: Final = 4

@@ -17,16 +17,16 @@ from cluster.config import MS, SECOND
 from cluster.effects import ClusterRooms, Response
 from cluster.facts import Fact, NameClaimed, NameWon, RoomStarted, SupervisorEscalated
 from cluster.inputs import RoomsQuery
-from cluster.membership.members import NodeId
 from cluster.messages import RoomRequest, RoomResponse
 from cluster.node import Node
-from cluster.rooms.behaviour import NO_TOKEN, Token
 from cluster.rooms.quiz import CLOSE
 from cluster.rooms.runner import RoomProcess
 from cluster.sim.invariants import InvariantBrokenError, SimConfig
 from cluster.sim.options import SimulatedRoom, WorldOptions
 from cluster.sim.room_clients import RoomClients, RoomOperation
 from cluster.sim.simulator import World
+from cluster.values.members import NodeId
+from cluster.values.rooms import NO_TOKEN, Token
 
 Life = tuple[NodeId, int]
 

@@ -15,11 +15,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.faults import LastingFault
 from cluster.sim.faults import SIMULATED_FAULTS, Episode, node_names, random_node
 from cluster.sim.options import FaultsName, WorldOptions
 from cluster.sim.simulator import RandomStreams
 from cluster.sim.voter_schedule import draw_voter_episodes
+from cluster.values.faults import LastingFault
 
 
 def _outages(options: WorldOptions, rng: Random) -> list[Episode]:

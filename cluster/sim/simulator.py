@@ -47,11 +47,11 @@ from cluster.inputs import (
     TimerFired,
     TimerKey,
 )
-from cluster.membership.members import Address, NodeId
 from cluster.messages import Message, Packet
 from cluster.node import Node
 from cluster.sim.disk import Disk
 from cluster.sim.network import GOOD_LINKS, HungStreams, LinkConditions, Network, below
+from cluster.values.members import Address, NodeId
 
 PPM: Final = 1_000_000
 SOCKET_PACKETS: Final = 256

@@ -23,9 +23,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.facts import Fact
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, ReadResponse
-from cluster.rooms.behaviour import room_key
 from cluster.sim.clients import KeyClients, KeyLog, MixedClients
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import Episode, EpisodeInjector, node_names
@@ -46,7 +44,9 @@ from cluster.sim.room_invariants import RoomsUnderTest
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess
-from cluster.store.versions import Versions
+from cluster.values.members import NodeId
+from cluster.values.rooms import room_key
+from cluster.values.versions import Versions
 
 FORMED_WITHIN_US = 20 * SECOND
 """Deadline for the initial nodes to form a cluster, before any fault is injected."""

@@ -15,9 +15,9 @@ from random import Random
 from typing import Final, NamedTuple
 
 from cluster.config import MS, SECOND
-from cluster.faults import LastingFault
 from cluster.sim.faults import Episode, node_names
 from cluster.sim.options import WorldOptions
+from cluster.values.faults import LastingFault
 
 BEGINS_US: Final = (1_500 * MS, 2 * SECOND)
 """Range of a scenario's start time. The first master is serving by then."""

@@ -25,7 +25,6 @@ from msgspec.structs import replace
 from cluster.config import RepairConfig
 from cluster.effects import DiskWrite, DropRecord, Records
 from cluster.facts import CopiesDropped, TreeCompared
-from cluster.membership.members import NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     REPAIR_NUMBERS,
@@ -37,13 +36,14 @@ from cluster.messages import (
     TreeRoots,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import TreeComparison
 from cluster.store.hints import Hints
 from cluster.store.merkle import Leaves, Trees
 from cluster.store.operations import Operations
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
-from cluster.store.versions import Versions, fingerprint, merge
+from cluster.values.members import NodeId
+from cluster.values.snapshot import TreeComparison
+from cluster.values.versions import Versions, fingerprint, merge
 
 
 class ComparisonRound(Struct):

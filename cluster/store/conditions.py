@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.messages import DeleteRequest, Precondition, PutRequest, Refusal, UpdateRequest
-from cluster.store.versions import Versions, has_value
+from cluster.values.versions import Versions, has_value
 
 CONDITION_GUARD: Final = 64
 """Value of `pw` in a write that carries a `Precondition`. Masters of earlier releases would ignore

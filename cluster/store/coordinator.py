@@ -16,14 +16,10 @@ from __future__ import annotations
 from collections import deque
 
 from cluster.config import DataConfig, RingConfig
-from cluster.masters.policy import Masterless, Policy
-from cluster.membership.members import NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, UpdateRequest
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import room_of
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_conditional
-from cluster.store.crdt import is_removal, is_reserved_type, needs_read
 from cluster.store.operations import (
     ClientResponse,
     DataRequest,
@@ -33,10 +29,14 @@ from cluster.store.operations import (
     WriteRequest,
 )
 from cluster.store.placement import Placement
+from cluster.store.policy import Masterless, Policy
 from cluster.store.reads import Reads
 from cluster.store.replica import Replica
 from cluster.store.ring import partition_of
 from cluster.store.writes import Writes
+from cluster.values.crdt import is_removal, is_reserved_type, needs_read
+from cluster.values.members import NodeId
+from cluster.values.rooms import room_of
 
 
 class Coordinator:

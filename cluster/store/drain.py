@@ -26,15 +26,15 @@ from msgspec import Struct, field
 from cluster.config import Config
 from cluster.effects import Records
 from cluster.facts import DrainEnded, DrainProgressed
-from cluster.membership.members import NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import DrainAnswer, DrainAsk
 from cluster.outbox import Outbox
-from cluster.snapshot import DrainRow
 from cluster.store.hints import Hints
 from cluster.store.placement import Placement
 from cluster.store.ring import Ring
 from cluster.store.transfer import Transfers
+from cluster.values.members import NodeId
+from cluster.values.snapshot import DrainRow
 
 DrainOutcome = Literal["drained", "timeout", "alone", "undone"]
 

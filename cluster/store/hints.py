@@ -26,13 +26,13 @@ from msgspec import Struct
 from cluster.config import DataConfig
 from cluster.effects import DiskWrite, DropHint, PutHint, Records
 from cluster.facts import HintsDelivered, HintsExpired, HintsHandedOver
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import ReplicaWrite
 from cluster.outbox import Outbox
-from cluster.snapshot import HintCount
 from cluster.store.placement import Placement
 from cluster.store.ring import Ring
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.snapshot import HintCount
 
 EXPIRIES_MAX: Final = 1_024
 """Maximum number of hints that expire per target in one retry. The rest expire in later retries."""

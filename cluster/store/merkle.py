@@ -23,7 +23,7 @@ from cluster.effects import Records
 from cluster.facts import TreeRebuilt
 from cluster.messages import LeafKeys, LeafRecords
 from cluster.outbox import Outbox
-from cluster.store.versions import Record, Versions, fingerprint, leaf_of, position
+from cluster.values.versions import Record, Versions, fingerprint, leaf_of, position
 
 
 class Leaves:

@@ -10,7 +10,6 @@ from msgspec import Struct, field
 
 from cluster.facts import ClientOperationKind, FactId, OperationFinished, OperationStarted, Outcome
 from cluster.inputs import RequestId
-from cluster.membership.members import NOBODY, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     DeleteRequest,
@@ -25,8 +24,9 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import Outbox, format_key
-from cluster.snapshot import DurationBuckets, OperationRates, bucket_of
-from cluster.store.versions import EMPTY, Context, Versions
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.snapshot import DurationBuckets, OperationRates, bucket_of
+from cluster.values.versions import EMPTY, Context, Versions
 
 WriteRequest = PutRequest | DeleteRequest | UpdateRequest
 DataRequest = WriteRequest | GetRequest

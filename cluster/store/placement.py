@@ -14,11 +14,11 @@ from msgspec import Struct
 
 from cluster.config import Config
 from cluster.facts import RingChanged
-from cluster.membership.members import NOBODY, SUSPECT, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
-from cluster.snapshot import RingTable
 from cluster.store.ring import Ring, build_layout
+from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
+from cluster.values.snapshot import RingTable
 
 
 class Target(Struct, frozen=True):

@@ -26,15 +26,15 @@ from collections import deque
 
 from cluster.config import DataConfig
 from cluster.facts import ReadRepaired
-from cluster.membership.members import ALIVE, NOBODY, SUSPECT, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, ReadResponse, Refusal, ReplicaRead, ReplicaWrite
 from cluster.outbox import Outbox, format_key
-from cluster.store.crdt import is_reserved_type
 from cluster.store.operations import Operation, Operations
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
-from cluster.store.versions import Versions, has_value, includes, merge, was_ever_written
+from cluster.values.crdt import is_reserved_type
+from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
+from cluster.values.versions import Versions, has_value, includes, merge, was_ever_written
 
 
 class Reads:

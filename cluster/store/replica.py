@@ -11,17 +11,17 @@ from collections.abc import Callable, Iterator
 
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import HintStored, SiblingsKept
-from cluster.membership.members import NOBODY, NodeId
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest
 from cluster.outbox import OnDisk, Outbox, format_key
-from cluster.rooms.behaviour import FENCED, NO_TOKEN, Token, fence_text, fencing_token, room_of
-from cluster.store.crdt import UpdateRejection, is_reserved_type, update_versions
 from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
-from cluster.store.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
 from cluster.store.tombstones import ReapedKeys
-from cluster.store.versions import (
+from cluster.values.crdt import UpdateRejection, is_reserved_type, update_versions
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
+from cluster.values.rooms import FENCED, NO_TOKEN, Token, fence_text, fencing_token, room_of
+from cluster.values.versions import (
     EMPTY,
     Record,
     Versions,

@@ -25,7 +25,7 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.config import ArchitectureConfig, RingConfig
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 @dataclass(frozen=True)

@@ -35,16 +35,16 @@ from msgspec import Struct, field
 from cluster.config import ReapConfig
 from cluster.effects import DiskWrite, DropRecord, PutMeta, Records
 from cluster.facts import ReapingWaited, TombstonesReaped
-from cluster.membership.members import Claim, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import ReapAnswer, ReapAsk, ReapCommit, RecordPage, ReplicaWrite
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
 from cluster.store.operations import Operations
 from cluster.store.placement import Placement
-from cluster.store.receipts import Receipts
-from cluster.store.versions import EMPTY, Context, Record, Versions, merge, same_versions, size
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.receipts import Receipts
+from cluster.values.versions import EMPTY, Context, Record, Versions, merge, same_versions, size
 
 RecordKey = tuple[int, bytes]
 """Location of a record in the store, as (partition, key)."""

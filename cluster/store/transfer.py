@@ -36,15 +36,15 @@ from cluster.facts import (
     TransferWaited,
 )
 from cluster.inputs import RequestId, TransferCommand
-from cluster.membership.members import NOBODY, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import Fetch, FetchPage, Refusal
 from cluster.outbox import Outbox
-from cluster.snapshot import TransferRow, TransferState
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
 from cluster.store.ring import Ring
-from cluster.store.versions import Record
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.snapshot import TransferRow, TransferState
+from cluster.values.versions import Record
 
 DISK_REPLACEMENT_WINDOW_MS: Final = 3_600_000
 """Disks that were created within this many milliseconds of each other might replace disks that were

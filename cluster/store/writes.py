@@ -7,7 +7,7 @@ doesn't respond, a fallback node stores the write with a hint, even after the cl
 response (Dynamo, sections 4.5 and 4.6).
 
 If the replica that received a forwarded put or delete doesn't respond, the write is forwarded to
-another replica. Both attempts have the same identity (see `cluster.store.receipts`).
+another replica. Both attempts have the same identity (see `cluster.values.receipts`).
 
 The outcome is "not written" only if nothing was sent or stored anywhere. Any other write that
 misses its quorum is "maybe written".
@@ -22,16 +22,16 @@ from msgspec.structs import replace
 
 from cluster.config import DataConfig
 from cluster.facts import Outcome
-from cluster.membership.members import NOBODY, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import Forward, Refusal, ReplicaWrite, UpdateRequest, WriteResponse
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import FENCED, read_fence
 from cluster.store.operations import Operation, Operations, WriteRequest
 from cluster.store.placement import Placement, Target
-from cluster.store.receipts import Receipts, derive_write_id
 from cluster.store.replica import Replica
-from cluster.store.versions import join_contexts
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.receipts import Receipts, derive_write_id
+from cluster.values.rooms import FENCED, read_fence
+from cluster.values.versions import join_contexts
 
 
 class Writes:

@@ -21,18 +21,13 @@ from cluster.config import FlowConfig
 from cluster.effects import KnownFlows
 from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
 from cluster.inputs import FlowCommand, FlowQuery, FlowRequest, FlowStop
-from cluster.membership.members import Claim, MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import FlowAnnouncement, FlowDemand, FlowItem, FlowItems, Refusal
 from cluster.outbox import Outbox
-from cluster.streams.pipeline import (
-    FlowEntry,
-    FlowSpec,
-    PipelineRegistry,
-    StageRow,
-    invalid_reason,
-)
+from cluster.streams.pipeline import PipelineRegistry, invalid_reason
 from cluster.streams.stage import PipelineStage, StageWorker, WaitingItem
+from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.pipelines import FlowEntry, FlowSpec, StageRow
 
 RUN_TIMER = ("flow", "turn")
 CHECK_TIMER = ("flow", "look")

@@ -6,15 +6,11 @@ from collections import deque
 from typing import NamedTuple
 
 from cluster.config import FlowConfig
-from cluster.membership.members import NodeId
 from cluster.messages import NO_LIMIT, FlowItem
 from cluster.streams.links import Inlet, Outlet
-from cluster.streams.pipeline import (
-    ArrivalSource,
-    FlowEntry,
-    StageRow,
-    TokenBucket,
-)
+from cluster.streams.pipeline import ArrivalSource, TokenBucket
+from cluster.values.members import NodeId
+from cluster.values.pipelines import FlowEntry, StageRow
 
 
 class WaitingItem(NamedTuple):

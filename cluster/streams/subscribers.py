@@ -20,7 +20,6 @@ from cluster.config import SECOND, ObserveConfig, SpreadConfig
 from cluster.effects import ScatterResult
 from cluster.facts import TopicDelivered, TopicPublished
 from cluster.inputs import RequestId, ScatterCommand
-from cluster.membership.members import MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     TOPIC_CHARACTERS_MAX,
@@ -31,7 +30,8 @@ from cluster.messages import (
     SubscribersAsk,
 )
 from cluster.outbox import Outbox
-from cluster.snapshot import TopicCounts
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import TopicCounts
 
 
 class _Budget:

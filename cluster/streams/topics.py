@@ -33,7 +33,6 @@ from cluster.inputs import (
     SubscribeCommand,
     TopicQuery,
 )
-from cluster.membership.members import MemberState, NodeId
 from cluster.membership.membership import Membership
 from cluster.messages import (
     HOPS_MAX,
@@ -46,6 +45,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.streams.subscribers import BroadcastTracing, SubscriberCensus, Subscribers
+from cluster.values.members import MemberState, NodeId
 
 
 def tree_links(

@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 from pygments.lexers import get_all_lexers
 
-from cluster.faults import FAULTS
+from cluster.values.faults import FAULTS
 from talk.deck.code_attributes import split_info
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
 from talk.deck.grammar.conditions import node_number

@@ -12,8 +12,8 @@ from typing import Final, Protocol, get_args
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.faults import FaultArguments, supported_faults
-from cluster.rooms.behaviour import Keep
+from cluster.values.faults import FaultArguments, supported_faults
+from cluster.values.rooms import Keep
 from talk.deck.model import Place
 
 

@@ -15,7 +15,7 @@ from typing import ClassVar, Final
 from msgspec.structs import replace
 from textual.binding import Binding, BindingType
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.learn.backends import LessonBackend, LiveLessonBackend
 from talk.learn.controls import Control, control_for
 from talk.learn.lesson import Lesson

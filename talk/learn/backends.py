@@ -8,10 +8,10 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
-from cluster.faults import FaultOrder
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
 from cluster.sim.manual_requests import ManualRequest, ReplicaQuery, stored_versions
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.learn.lesson import KEY_VERBS
 from talk.stage.backend import ActResult, Progress, TalkBackend, TalkBackendError

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.deck.model import Block, Run, line_text
 from talk.learn.controls import control_for
 from talk.learn.lesson import LessonStep, joined_runs, manual_page

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
-from cluster.faults import ORDERS, FaultOrder
+from cluster.values.faults import ORDERS, FaultOrder
 from talk.deck.model import Act
 from tui.view.key_operation import KeyOperation
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene

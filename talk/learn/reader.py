@@ -12,9 +12,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.faults import FaultOrder
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
 from talk.deck.model import Act
 from talk.learn.controls import is_same_fault, is_same_operation
 from talk.learn.session import LessonSession

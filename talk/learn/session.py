@@ -9,7 +9,7 @@ from typing import Final
 from cluster.config import MS, SECOND
 from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson

@@ -32,7 +32,7 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView

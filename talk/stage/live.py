@@ -17,11 +17,11 @@ from msgspec.structs import replace
 
 from cluster.config import ProfileName
 from cluster.facts import Fact, PulseReported
-from cluster.faults import ORDERS, parse_delay_ms, parse_loss_percent
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
 from cluster.runtime import clock
+from cluster.values.faults import ORDERS, parse_delay_ms, parse_loss_percent
+from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import ActResult, Progress, TalkBackendError

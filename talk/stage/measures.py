@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
 from cluster.facts import RoomCounted
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from talk.deck.model import Relation
 from talk.stage.evidence import REPORTS, UNKNOWN, Evidence, MeasuredValue
 from tui.status.health.rooms import check_rooms, room_host_liveness

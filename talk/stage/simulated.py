@@ -16,9 +16,6 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ProfileName
 from cluster.facts import Fact
-from cluster.faults import ORDERS, FaultOrder, parse_delay_ms, parse_loss_percent
-from cluster.membership.members import NodeId
-from cluster.rooms.behaviour import Keep
 from cluster.sim.interactive import (
     WORKLOAD_START_US,
     FaultRefusedError,
@@ -28,6 +25,9 @@ from cluster.sim.interactive import (
 )
 from cluster.sim.simulator import START
 from cluster.store.ring import build_layout
+from cluster.values.faults import ORDERS, FaultOrder, parse_delay_ms, parse_loss_percent
+from cluster.values.members import NodeId
+from cluster.values.rooms import Keep
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError

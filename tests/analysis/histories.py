@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation, OperationOutcome
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 def write(

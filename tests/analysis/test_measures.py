@@ -15,7 +15,7 @@ from cluster.analysis.measures import Measures, count_moves, measure
 from cluster.config import SECOND
 from cluster.facts import Fact, NodeStarted, Payload, ProcessObserved, TermBegan, TermEnded
 from cluster.lab.lab_facts import LAB
-from cluster.membership.members import NOBODY, Address, NodeId
+from cluster.values.members import NOBODY, Address, NodeId
 from tests.analysis.histories import read, refused, story, write
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

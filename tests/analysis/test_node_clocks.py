@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import NodeClocks, to_local_time
 from cluster.facts import Fact, SuspicionRaised
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.every_fact import EVERY
 
 N1 = NodeId("n1")

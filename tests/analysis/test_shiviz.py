@@ -10,8 +10,8 @@ import pytest
 from cluster.analysis.exports import PARSER, shiviz_log
 from cluster.config import DEMO
 from cluster.facts import Fact, MessageReceived, MessageSent, NodeStopped, Payload
-from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
+from cluster.values.members import NodeId
 from tests.message_data import extract_data
 from tests.world import World
 

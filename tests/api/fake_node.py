@@ -16,12 +16,12 @@ from cluster.api.server import HttpApi
 from cluster.config import DEMO, Config
 from cluster.effects import Response
 from cluster.facts import Fact, NodeStopped
-from cluster.faults import FaultKind
 from cluster.inputs import Request
-from cluster.membership.members import Address, NodeId
 from cluster.messages import Refusal
 from cluster.runtime.feeds import FactLog, Observer, TopicListener, TopicListeners
 from cluster.runtime.network import addresses
+from cluster.values.faults import FaultKind
+from cluster.values.members import Address, NodeId
 
 N1 = NodeId("n1")
 EPOCH = 17

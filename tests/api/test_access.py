@@ -15,8 +15,8 @@ from cluster.api import http_client
 from cluster.api.access import Tokens
 from cluster.api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.messages import ReadResponse, WriteResponse
-from cluster.store.versions import EMPTY
 from cluster.text_files import SecretError
+from cluster.values.versions import EMPTY
 from tests.api.certificates import certificate
 from tests.api.fake_node import N1, FakeNode, exchange, http, parse, window
 from tests.runtime.failures import raises_kind

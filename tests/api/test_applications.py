@@ -12,7 +12,7 @@ import pytest
 from cluster.api.http_client import LocalApiClient
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFacts
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.client.support import ENVIRONMENT
 from tests.real.stage import stage
 

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from cluster.api import server as server_module
 from cluster.effects import Response
 from cluster.inputs import JoinCommand, LeaveCommand, Request
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest
+from cluster.values.members import NodeId
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 
 WEBSOCKET = {

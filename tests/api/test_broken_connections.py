@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from cluster.api.certificate import Certificate
-from cluster.membership.members import Address
 from cluster.runtime.network.addresses import parse_address
+from cluster.values.members import Address
 from tests.api.certificates import certificate
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.runtime.broken_connections import (

@@ -13,7 +13,6 @@ import pytest
 from cluster.api import client as client_module
 from cluster.api.client import PeerClient, RingClient
 from cluster.encryption import Keyring
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     ClientAnswer,
     ClientCall,
@@ -25,9 +24,10 @@ from cluster.messages import (
     RoomRequest,
     WriteResponse,
 )
-from cluster.snapshot import RingTable
 from cluster.store.ring import build_ring, partition_of
-from cluster.store.versions import Sibling, Versions
+from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import RingTable
+from cluster.values.versions import Sibling, Versions
 from cluster.wire import Deframer, decode, encode_frame
 from tests.runtime.soon import soon
 

@@ -9,9 +9,9 @@ import pytest
 
 from cluster.effects import KnownFlows, Response
 from cluster.inputs import FlowCommand, FlowQuery, FlowStop, Request
-from cluster.membership.members import NodeId
 from cluster.messages import Refusal
-from cluster.streams.pipeline import FlowEntry, FlowSpec, StageRow, StageSpec
+from cluster.values.members import NodeId
+from cluster.values.pipelines import FlowEntry, FlowSpec, StageRow, StageSpec
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 
 N1, N2 = NodeId("n1"), NodeId("n2")

@@ -14,7 +14,6 @@ from cluster.api.routes_kv import context_header, parse_context_header
 from cluster.config import ArchitectureConfig
 from cluster.effects import Response
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -23,7 +22,8 @@ from cluster.messages import (
     Refusal,
     WriteResponse,
 )
-from cluster.store.versions import Sibling, Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Sibling, Versions
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.runtime.soon import soon
 

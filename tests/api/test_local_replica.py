@@ -5,10 +5,10 @@ from __future__ import annotations
 import msgspec
 
 from cluster.effects import Response
-from cluster.membership.members import NodeId
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, Refusal
-from cluster.rooms.behaviour import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint
-from cluster.store.versions import CopyShown, Sibling, Versions
+from cluster.values.members import NodeId
+from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint
+from cluster.values.versions import CopyShown, Sibling, Versions
 from tests.api.fake_node import FakeNode, http
 from tests.api.test_kv import ask
 from tests.world import World

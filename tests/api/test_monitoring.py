@@ -12,8 +12,8 @@ from prometheus_client.parser import text_string_to_metric_families as text_metr
 
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import ForgetCommand, SnapshotQuery
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest
+from cluster.values.members import MemberState, NodeId
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.world import World
 

@@ -12,9 +12,9 @@ import pytest
 from cluster.api import access
 from cluster.api.access import Tokens
 from cluster.api.http import HttpError, HttpRequest, Send
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastItem
 from cluster.text_files import SecretError, SecretFile
+from cluster.values.members import NodeId
 from tests.api.fake_node import FakeNode, window
 
 REVOKED, KEPT = "a-token-to-be-revoked", "a-token-that-is-kept"

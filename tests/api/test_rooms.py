@@ -15,10 +15,10 @@ from cluster.api.routes_rooms import rooms_digest
 from cluster.api.server import HttpApi
 from cluster.effects import ClusterRooms, Response
 from cluster.inputs import Request, RoomsQuery
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastItem, Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import RoomRow
+from cluster.values.members import NodeId
+from cluster.values.rooms import Token
+from cluster.values.snapshot import RoomRow
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 from tests.api.test_topics import heard, listener
 from tests.runtime.soon import soon

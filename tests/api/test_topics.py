@@ -16,8 +16,8 @@ from cluster.api import routes_streams as topics_module
 from cluster.api.http import HttpRequest
 from cluster.effects import Response, ScatterResult, TopicHistory
 from cluster.inputs import PublishCommand, Request, ScatterCommand
-from cluster.membership.members import Address, NodeId
 from cluster.messages import BroadcastItem, Refusal
+from cluster.values.members import Address, NodeId
 from tests.api.fake_node import N1, FakeNode, exchange, http, parse, window
 from tests.runtime.soon import soon
 

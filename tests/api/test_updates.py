@@ -10,9 +10,8 @@ import pytest
 from cluster.config import DataConfig
 from cluster.effects import Response
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, UpdateRequest, WriteResponse
-from cluster.store.crdt import (
+from cluster.values.crdt import (
     CounterAdd,
     LwwSet,
     MapRemove,
@@ -23,7 +22,8 @@ from cluster.store.crdt import (
     Update,
     update_versions,
 )
-from cluster.store.versions import EMPTY, Versions, merge, put
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, Versions, merge, put
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 
 TWO = (NodeId("n1"), NodeId("n2"))

@@ -22,7 +22,7 @@ from cluster.facts import (
     ProcessObserved,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.bench.figures import figure
 from tests.real.stage import Stage, now, stage
 

@@ -32,7 +32,6 @@ from cluster.config import DEMO, MS, SECOND
 from cluster.encryption import Keyring, SocketAddress
 from cluster.facts import DropReason
 from cluster.inputs import Received, Rejected
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     ClientCall,
     Compound,
@@ -48,7 +47,8 @@ from cluster.runtime.network.sent_bytes import COMPOUNDED
 from cluster.sim.clients import KeyLog
 from cluster.sim.invariants import InvariantContext, QueueInvariant
 from cluster.sim.simulator import START, World
-from cluster.store.crdt import CounterAdd, SetAdd
+from cluster.values.crdt import CounterAdd, SetAdd
+from cluster.values.members import Address, NodeId
 from cluster.wire import DATAGRAM_MARK, SealError, encode
 from tests.bench.node_cost import PAGE_BYTES
 from tests.bench.soak import NoDiskLost

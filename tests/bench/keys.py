@@ -26,10 +26,10 @@ from cluster.config import LAN
 from cluster.effects import PutRecord
 from cluster.facts import NodeStarted, TreeRebuilt
 from cluster.lab.processes import ANY_PORT, NodeStart, start_node
-from cluster.membership.members import NodeId
 from cluster.runtime.storage.store import Store
 from cluster.store.ring import partition_of
-from cluster.store.versions import Record, Sibling, Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Record, Sibling, Versions
 from tests.bench.figures import figure
 
 NAME = NodeId("n1")

@@ -22,8 +22,8 @@ from typing import Final, cast
 
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.encryption import Keyring
-from cluster.membership.members import Address
 from cluster.sim.faults import Episode
+from cluster.values.members import Address
 from tests.bench.supervised_cluster import SupervisedCluster
 
 GOSSIP_PORT: Final = 17_000

@@ -26,8 +26,8 @@ from cluster.facts import PulseReported
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFacts
 from cluster.lab.processes import ANY_PORT, NodeStart, start_node
-from cluster.membership.members import Address, NodeId
 from cluster.runtime.process import kill_child
+from cluster.values.members import Address, NodeId
 from tests.bench.figures import figure
 
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")

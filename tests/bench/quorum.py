@@ -38,8 +38,8 @@ from cluster.api.client import RingClient
 from cluster.api.http_client import HttpApiClient
 from cluster.encryption import Keyring
 from cluster.facts import SnapshotTaken
-from cluster.membership.members import Address, NodeId
 from cluster.messages import ReadResponse, WriteResponse
+from cluster.values.members import Address, NodeId
 from tests.bench.bare import store
 from tests.bench.figures import figure
 from tests.bench.node_cost import cpu_s

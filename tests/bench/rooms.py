@@ -15,7 +15,7 @@ import sys
 from statistics import median, quantiles
 
 from cluster.lab.cluster import Lab
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.bench.figures import figure
 from tests.real.rooms.players import Players, Room
 from tests.real.stage import Stage, stage

@@ -23,13 +23,13 @@ from time import process_time
 import msgspec
 
 from cluster.config import DEMO, LAN, SECOND
-from cluster.membership.members import Claim, MemberState
 from cluster.messages import GetRequest, PutRequest
 from cluster.node import SavedState
 from cluster.sim.options import draw_options
 from cluster.sim.simulator import EPOCH_US, START, World
 from cluster.sim.trial import run_trial
 from cluster.sim.workers import reduce_gc_frequency
+from cluster.values.members import Claim, MemberState
 from tests.bench.figures import figure
 
 MESSAGES_PER_S = 40_000

@@ -45,7 +45,6 @@ from cluster.effects import Response
 from cluster.encryption import Keyring
 from cluster.experiments.compare.real import SLACK_S, ProcessNodes
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
-from cluster.membership.members import Address, NodeId
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
 from cluster.sim.clients import KeyOperation, MixedClients, values_of
 from cluster.sim.faults import Episode
@@ -59,7 +58,8 @@ from cluster.sim.invariants import (
 from cluster.sim.options import draw_options
 from cluster.sim.schedules import STEP_US
 from cluster.sim.simulator import RandomStreams, World
-from cluster.store.versions import Versions
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import Versions
 from tests.bench.loopback_cluster import LoopbackCluster
 from tests.bench.supervised_cluster import SupervisedCluster
 from tests.real.hosts import HostedCluster, Hosts, run, until_whole

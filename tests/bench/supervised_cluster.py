@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from cluster.api.http_client import HttpApiError
-from cluster.membership.members import Address
 from cluster.sim.faults import Episode, node_names
+from cluster.values.members import Address
 from tests.real.hosts import Clients
 
 LOG_LINES: Final = 25

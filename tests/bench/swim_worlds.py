@@ -20,10 +20,10 @@ from msgspec.structs import replace
 from cluster.config import LAN, MS, SECOND, Config, MembershipConfig, ObserveConfig
 from cluster.facts import Fact, MemberChanged, PulseReported, SuspicionRaised
 from cluster.inputs import Received
-from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.messages import Gossip, Packet
 from cluster.node import Node
 from cluster.sim.simulator import START, World
+from cluster.values.members import Address, Claim, MemberState, NodeId
 
 AWAKE_AGAIN_US: Final = 1_000_000 * SECOND
 """A `stall_us` that is never reached. It disables masterless's pause detection, which the papers

@@ -14,10 +14,10 @@ from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.facts import Fact
 from cluster.inputs import SnapshotQuery
-from cluster.membership.members import NodeId
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import RoomRow, RoomState
-from cluster.streams.pipeline import FlowSpec
+from cluster.values.members import NodeId
+from cluster.values.pipelines import FlowSpec
+from cluster.values.rooms import Token
+from cluster.values.snapshot import RoomRow, RoomState
 from tests.tui.story import story
 from tests.world import World
 from tui.cli.cluster_queries import NodeRecords

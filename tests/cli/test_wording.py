@@ -17,8 +17,8 @@ from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.inputs import DrainCommand
 from cluster.lab.demo import Ready, _format_ready
-from cluster.membership.members import NodeId
 from cluster.store.ring import PlanError
+from cluster.values.members import NodeId
 from tests.cli.scenarios import (
     N1,
     N2,

@@ -14,8 +14,8 @@ import pytest
 from cluster.api.access import Tokens
 from cluster.client.failover import Failover
 from cluster.client.operations import TopicReader
-from cluster.membership.members import NodeId
 from cluster.messages import Refusal, WriteResponse
+from cluster.values.members import NodeId
 from masterless import AsyncClient, Client, OutcomeUnknownError, RequestError, Simulation
 from tests.api.certificates import certificate
 from tests.api.fake_node import FakeNode, window

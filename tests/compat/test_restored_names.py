@@ -18,10 +18,10 @@ from cluster.compat.restore import ROWS
 from cluster.compat.signatures import OldSignature
 from cluster.compat.tables import MOVED
 from cluster.config import DEMO, ArchitectureConfig
-from cluster.findings import Finding
 from cluster.inputs import Received, Requested
 from cluster.sim.workers import SERVE
-from cluster.store import crdt
+from cluster.values import crdt
+from cluster.values.findings import Finding
 from tests.compat.names import HERE, old
 from tests.compat.support import run_python
 from tui.commands import InjectFault, ShowNode

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tests.real.hosts import STARTED_WITHIN_S, Clients, until_whole
 
 ROOT = Path(__file__).parents[2]

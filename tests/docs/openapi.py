@@ -12,8 +12,8 @@ from cluster.api.http import Route
 from cluster.api.routes_kv import QUORUM_MAX
 from cluster.api.routes_rooms import Act
 from cluster.api.server import ROUTES
-from cluster.rooms.behaviour import Keep
-from cluster.store.crdt import TYPES
+from cluster.values.crdt import TYPES
+from cluster.values.rooms import Keep
 from cluster.version import VERSION
 from tests.docs.http_errors import ERRORS
 from tests.docs.markdown import code_list

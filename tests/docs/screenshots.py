@@ -18,10 +18,10 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
-from cluster.faults import FaultOrder
-from cluster.membership.members import NodeId
 from cluster.sim.interactive import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
 from cluster.sim.manual_requests import ManualRequest, ReplicaQuery
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
 from tui.dashboard.key_operations import choose_node
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg

@@ -10,7 +10,7 @@ from typing import get_args
 import msgspec
 from msgspec import inspect as types
 
-from cluster.findings import AlarmCode, NoticeCode, StatementCode
+from cluster.values.findings import AlarmCode, NoticeCode, StatementCode
 from tests.docs.markdown import page, table
 from tui.cli import errors
 from tui.cli.text.status_report import UNANSWERED, Status

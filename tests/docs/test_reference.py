@@ -15,7 +15,7 @@ from cluster.api.routes_streams import FlowsShown
 from cluster.api.server import HttpApi
 from cluster.facts import Fact
 from cluster.messages import ErrorCode
-from cluster.streams.pipeline import FlowSpec, StageSpec
+from cluster.values.pipelines import FlowSpec, StageSpec
 from tests.api.fake_node import FakeNode
 from tests.docs.configuration_page import (
     CLUSTER_SETTINGS,

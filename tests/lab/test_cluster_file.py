@@ -9,7 +9,7 @@ import pytest
 from cluster.config import ArchitectureConfig
 from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.runtime.failures import raises_kind
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

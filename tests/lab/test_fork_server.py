@@ -17,7 +17,7 @@ from cluster.lab.processes import (
     node_environment,
     start_node,
 )
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.runtime.failures import raises_kind
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.lab import cluster
 from cluster.lab.demo import Demo, DemoOptions
-from cluster.membership.members import Address
+from cluster.values.members import Address
 
 
 async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,7 +13,7 @@ from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.lab.links import LabLinks
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tests.runtime.failures import raises_kind
 
 N1, N3 = NodeId("n1"), NodeId("n3")

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.faults import LOST_PERCENT_MAX
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.lab.links import CUTS_MAX, LabLinks, LinkCut, LinkCuts, loss_at_each_end
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
-from cluster.membership.members import NodeId
+from cluster.values.faults import LOST_PERCENT_MAX
+from cluster.values.members import NodeId
 from tests.runtime.failures import raises_kind
 
 N1, N2, N3, N4, N5 = (NodeId(f"n{i}") for i in range(1, 6))

@@ -13,8 +13,8 @@ from cluster.facts import SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.lab import cluster, readiness
 from cluster.lab.lab_facts import LabFacts
-from cluster.membership.members import NodeId
-from cluster.snapshot import HintCount, TransferRow
+from cluster.values.members import NodeId
+from cluster.values.snapshot import HintCount, TransferRow
 from masterless import Simulation
 
 N2 = NodeId("n2")

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from cluster.lab.room_load import RoomPlayers, RoomsOptions
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.cli.http_requests import send_request
 from tui.status.details.room_lanes import home_of

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.lab.cluster import replicas_for
 from cluster.lab.processes import NodeStart
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 
 
 @pytest.mark.parametrize(("nodes", "copies"), [(1, 1), (2, 3), (3, 3), (5, 3)])

@@ -13,7 +13,7 @@ from cluster.lab.cluster_file import architecture_of_directory, founding_archite
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.lab.ledger import Audit
 from cluster.lab.processes import ANY_PORT, NodeStart, _start_failure_message
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.runtime.wording import assert_wording, error_text
 
 pytestmark = pytest.mark.wording

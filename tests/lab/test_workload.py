@@ -12,8 +12,8 @@ from cluster.lab.connections import PutResult, Reading
 from cluster.lab.lab_facts import LabFacts
 from cluster.lab.processes import NodeAddresses
 from cluster.lab.quiz_load import Workload, WorkloadOptions
-from cluster.membership.members import Address, NodeId
-from cluster.store.versions import Context
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import Context
 
 
 def address(name: str) -> NodeAddresses:

@@ -15,7 +15,6 @@ from cluster.analysis.history import ClientOperation
 from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureName, ObserveConfig
 from cluster.effects import Response
 from cluster.facts import Fact, TermBegan
-from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -28,7 +27,8 @@ from cluster.sim.faults import Episode, EpisodeInjector
 from cluster.sim.options import FaultsName, WorldOptions, draw_options
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.simulator import World
-from cluster.store.versions import Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
 
 FOUNDERS = ("n1", "n2", "n3", "n4", "n5")
 CLIENTS = 4

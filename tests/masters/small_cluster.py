@@ -10,11 +10,11 @@ from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.node import Node
 from cluster.sim.simulator import World
-from cluster.snapshot import FollowedMaster
+from cluster.values.members import NodeId
+from cluster.values.snapshot import FollowedMaster
 
 FOUNDERS = ("n1", "n2", "n3", "n4", "n5")
 PATIENCE_US = 5 * SECOND

@@ -7,7 +7,6 @@ import pytest
 from cluster.config import ArchitectureName
 from cluster.effects import Response
 from cluster.facts import MasterChosen, TermBegan, TermEnded, TermRefused, WritesDiscarded
-from cluster.membership.members import NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -17,7 +16,8 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.store.crdt import CounterAdd, typed
+from cluster.values.crdt import CounterAdd, typed
+from cluster.values.members import NodeId
 from tests.masters.small_cluster import FOUNDERS, Mastered
 
 KINDS: tuple[ArchitectureName, ...] = ("single", "primary", "failover", "majority", "masterless")

@@ -9,7 +9,6 @@ import pytest
 
 from cluster.config import ArchitectureName
 from cluster.inputs import Received
-from cluster.membership.members import NodeId
 from cluster.messages import (
     Accept,
     Accepted,
@@ -31,7 +30,8 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.sim.simulator import World
-from cluster.store.versions import Sibling, Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Sibling, Versions
 from tests.masters.small_cluster import FOUNDERS, Mastered
 
 ACTORS = ("n1.1.0", "x", "n1.zz.0", "..", "n9.7fffffffff.0", "a.b.c.d", "n1.-5.0")

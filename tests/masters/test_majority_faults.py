@@ -13,7 +13,7 @@ from cluster.analysis.linearizability.check import (
 )
 from cluster.masters.majority import Election, Majority
 from cluster.masters.replication import MasterWrites
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.masters.register_storm import Storm
 
 NORMAL = range(1, 9)

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, ArchitectureConfig, DataConfig
 from cluster.inputs import RequestId
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
 from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
 from tests.world import World
 
 FOUNDERS = ("n1", "n2", "n3")

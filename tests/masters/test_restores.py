@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import MS
-from cluster.membership.members import NodeId
 from cluster.node import SAVED_STATE
+from cluster.values.members import NodeId
 from tests.masters.three_voters import THREE, ThreeVoters
 
 N1, N2, N3 = map(NodeId, THREE)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, ArchitectureConfig, ArchitectureName
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import World
-from cluster.snapshot import VotingState
+from cluster.values.snapshot import VotingState
 from tests.masters.small_cluster import Mastered
 
 THREE = ("n1", "n2", "n3")

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from cluster.config import DEMO, Config
 from cluster.effects import Effect, Emit, Send
 from cluster.inputs import Booted, Received, TimerFired
-from cluster.membership.members import NOBODY, Address, Claim, MemberState, NodeId
 from cluster.messages import Ack, Gossip, Nack, Packet, Ping, PingReq, PushPull
 from cluster.node import Node
 from cluster.sim.disk import Disk
+from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
 from tests.world import START
 
 ALIVE = MemberState.ALIVE

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, MS
 from cluster.effects import Halt
-from cluster.membership.members import Claim, NodeId
 from cluster.messages import Gossip, Packet
+from cluster.values.members import Claim, NodeId
 from tests.membership.lone_node import ALIVE, Lone, claim, packet
 from tests.world import START
 

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.inputs import ForgetCommand
 from cluster.membership import membership
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -20,7 +19,8 @@ from cluster.messages import (
 )
 from cluster.sim.disk import Disk
 from cluster.store.ring import partition_of
-from cluster.store.versions import EMPTY
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import EMPTY
 from tests.membership.lone_node import Lone, claim, packet
 from tests.world import World
 

@@ -14,10 +14,10 @@ from cluster.effects import Halt, Records, Send
 from cluster.facts import Fact, MessageDropped
 from cluster.inputs import Booted, JoinCommand, Received
 from cluster.membership.identity import SAVED_IDENTITY, ClusterIdentity
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.messages import Gossip, Packet, Ping, PushPull
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import World
+from cluster.values.members import Address, MemberState, NodeId
 from tests.membership.lone_node import EPOCH, Lone, claim, packet
 
 A, B = ("a1", "a2", "a3"), ("b1", "b2", "b3")

@@ -11,9 +11,9 @@ from cluster.config import DEMO, LAN, SECOND, Config
 from cluster.effects import Effect, Send, SetTimer
 from cluster.facts import HealthChanged, PulseReported, SuspicionConfirmed, SuspicionRaised
 from cluster.inputs import LinkClosed, ProcessMeasured
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.messages import Ack, Gossip, Nack, Ping, PingReq
+from cluster.values.members import Address, MemberState, NodeId
 from tests.membership.lone_node import Lone, claim, facts, packet, sends
 
 ALIVE, SUSPECT = MemberState.ALIVE, MemberState.SUSPECT

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from cluster.config import PACKET_BYTES_MAX
 from cluster.membership.gossip_queue import Rumours, claim_size
-from cluster.membership.members import Address, Claim, MemberState, MemberTable, NodeId
+from cluster.membership.member_table import MemberTable
+from cluster.values.members import Address, Claim, MemberState, NodeId
 from tests.membership.lone_node import claim
 
 NAMES = tuple(f"n{i}" for i in range(1, 7))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from copy import deepcopy
 
 from cluster.inputs import DrainCommand, LeaveCommand
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.disk import Disk
+from cluster.values.members import MemberState, NodeId
 from tests.world import World
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")

@@ -17,10 +17,10 @@ from cluster.config import DEMO, LAN, MS, SECOND, Config
 from cluster.effects import Send
 from cluster.facts import MemberFlapped
 from cluster.inputs import Booted, JoinCommand, NamesChanged, Requested, RequestId
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.messages import Gossip, PushPull
 from cluster.node import Node, SavedState
 from cluster.sim.disk import Disk
+from cluster.values.members import Address, MemberState, NodeId
 from tests.membership.lone_node import EPOCH, Lone, claim, facts, packet
 from tests.world import START, World
 

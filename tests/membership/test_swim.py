@@ -17,8 +17,8 @@ from cluster.facts import (
     SuspicionRefuted,
 )
 from cluster.inputs import JoinCommand, LeaveCommand, LinkClosed, Requested, RequestId
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.messages import Ack, Gossip, Ping, PingReq, PushPull
+from cluster.values.members import Address, MemberState, NodeId
 from tests.membership.lone_node import EPOCH, Lone, claim, facts, packet, sends
 from tests.world import START, World
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.effects import Halt
 from cluster.inputs import ForgetCommand
-from cluster.membership.members import Claim, MemberState, NodeId
 from cluster.messages import Gossip, Refusal
+from cluster.values.members import Claim, MemberState, NodeId
 from tests.membership.lone_node import EPOCH, Lone, claim, packet
 from tests.world import World
 

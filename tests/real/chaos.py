@@ -15,9 +15,9 @@ from msgspec import Struct
 
 from cluster.api.client import PeerClient
 from cluster.lab.processes import NodeAddresses
-from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, Refusal
-from cluster.store.crdt import CounterAdd, typed
+from cluster.values.crdt import CounterAdd, typed
+from cluster.values.members import NodeId
 
 Kind = Literal["kill", "pause", "cut", "partition", "isolate", "wipe"]
 LASTS_S: Final[dict[Kind, tuple[float, float]]] = {

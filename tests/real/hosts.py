@@ -21,7 +21,7 @@ from typing import Any, Final, Self, TypeVar
 import pytest
 
 from cluster.api.http_client import HttpApiClient, HttpApiError
-from cluster.membership.members import Address, MemberState
+from cluster.values.members import Address, MemberState
 
 T = TypeVar("T")
 CLONE_NEWNET: Final = 0x40000000

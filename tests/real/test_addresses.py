@@ -14,8 +14,8 @@ from subprocess import PIPE, Popen
 import msgspec
 import pytest
 
-from cluster.membership.members import Address
 from cluster.runtime.process import Ready
+from cluster.values.members import Address
 from tests.real.hosts import (
     STARTED_WITHIN_S,
     Clients,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import ArchitectureName
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.real.stage import Stage, stage
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]

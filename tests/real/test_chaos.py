@@ -15,7 +15,7 @@ from time import monotonic
 import pytest
 
 from cluster.api.http_client import HttpApiClient
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.real.chaos import COUNTERS, Act, Counting, schedule
 from tests.real.stage import Stage, now, stage
 

@@ -17,8 +17,8 @@ from shutil import which
 import pytest
 import yaml
 
-from cluster.membership.members import Address
 from cluster.runtime.options import NodeOptions, add_arguments, options_from_args
+from cluster.values.members import Address
 from tests.real.hosts import STARTED_WITHIN_S, Clients, Hosts, needs_hosts, until_whole
 
 ROOT = Path(__file__).parents[2]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.real.stage import Stage, stage
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.api.http_client import HttpApiClient, HttpApiError
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.real.stage import stage
 
 pytestmark = [pytest.mark.real, pytest.mark.xdist_group("real")]

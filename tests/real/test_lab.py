@@ -14,7 +14,7 @@ from cluster.facts import Fact, FaultHealed, FaultInjected, ProcessObserved, Wor
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.real.stage import stage
 from tests.real.test_parent_exit import is_gone
 from tests.runtime.failures import raises_kind

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.api.http_client import HttpApiClient
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.status.health.alarms import alarms, lost_disks
 

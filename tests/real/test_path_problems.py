@@ -10,7 +10,7 @@ from time import monotonic
 import pytest
 
 from cluster.api.http_client import HttpApiError
-from cluster.snapshot import PathProblemKind
+from cluster.values.snapshot import PathProblemKind
 from tests.real.hosts import STARTED_WITHIN_S, HostedCluster, Hosts, needs_hosts, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.xdist_group("real"), needs_hosts]

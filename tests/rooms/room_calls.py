@@ -6,10 +6,10 @@ import json
 from typing import Any
 
 from cluster.inputs import RequestId
-from cluster.membership.members import NodeId
 from cluster.messages import Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import Keep, Token
 from cluster.rooms.runner import RoomProcess
+from cluster.values.members import NodeId
+from cluster.values.rooms import Keep, Token
 from tests.world import World
 
 QUESTION = {"number": 1, "question": "?", "choices": ["a", "b"], "right": 0, "points": 10}

@@ -13,9 +13,7 @@ from cluster.facts import Fact, PulseReported, RoomExited, RoomMoveBegan, Snapsh
 from cluster.inputs import DrainCommand, RequestId, SnapshotQuery
 from cluster.json_depth import MESSAGE_DEPTH_MAX
 from cluster.messages import GetRequest, ReadResponse, Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import Keep, decode_checkpoint
 from cluster.rooms.execution import WorkerBehaviour, execute_in_process
-from cluster.rooms.jobs import REMINDERS_MAX, JobResult, RoomJob, WorkerReport, failed
 from cluster.rooms.json_room import (
     JsonBehaviour,
     JsonRoom,
@@ -25,7 +23,9 @@ from cluster.rooms.json_room import (
     _decode_message,
 )
 from cluster.rooms.quiz import BEHAVIOURS
-from cluster.snapshot import RoomCode
+from cluster.values.room_jobs import REMINDERS_MAX, JobResult, RoomJob, WorkerReport, failed
+from cluster.values.rooms import Keep, decode_checkpoint
+from cluster.values.snapshot import RoomCode
 from tests.rooms.room_calls import Show, request
 from tests.world import World
 

@@ -10,9 +10,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.effects import PutRecord, Send
-from cluster.membership.members import NodeId
 from cluster.messages import PutRequest, Refusal, ReplicaWritten
-from cluster.rooms.behaviour import (
+from cluster.sim.simulator import Host
+from cluster.values.members import NodeId
+from cluster.values.rooms import (
     CONTENT_TYPE,
     FENCED,
     Token,
@@ -21,8 +22,7 @@ from cluster.rooms.behaviour import (
     read_fence,
     room_key,
 )
-from cluster.sim.simulator import Host
-from cluster.store.versions import Record, Sibling, Versions
+from cluster.values.versions import Record, Sibling, Versions
 from tests.rooms.room_calls import Show
 from tests.world import CodedWorld, World
 

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO
 from cluster.inputs import RequestId
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import Refusal, RoomRequest, RoomResponse
+from cluster.values.members import MemberState, NodeId
 from tests.rooms.room_calls import Show, request
 from tests.world import World
 

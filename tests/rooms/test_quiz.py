@@ -11,13 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import RoomsConfig
-from cluster.rooms.behaviour import (
-    Behaviour,
-    CallbackContext,
-    CallbackResult,
-    RoomTimer,
-    UnknownMessageError,
-)
+from cluster.rooms.behaviour import Behaviour, CallbackResult, RoomTimer, UnknownMessageError
 from cluster.rooms.quiz import (
     BEHAVIOURS,
     PLAYER_CHARS_MAX,
@@ -26,6 +20,7 @@ from cluster.rooms.quiz import (
     Quiz,
     QuizBehaviour,
 )
+from cluster.values.rooms import CallbackContext
 
 QUIZ = QuizBehaviour()
 NOW = 1_700_000_000_000_000

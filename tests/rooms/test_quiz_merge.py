@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Struct
 
-from cluster.rooms.behaviour import CallbackContext
 from cluster.rooms.quiz import REMEMBERED_QUESTIONS, Quiz, QuizBehaviour
+from cluster.values.rooms import CallbackContext
 
 QUIZ = QuizBehaviour()
 SIDES = 3

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO
 from cluster.inputs import DrainCommand, Received
-from cluster.membership.members import NodeId
 from cluster.messages import Packet, Refusal, ReplicaWrite, RoomAnswer, RoomAsk, RoomRequest
-from cluster.rooms.behaviour import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
 from cluster.rooms.quiz import Quiz, QuizQuestion, encode_quiz, with_answer
-from cluster.store.versions import EMPTY, put
+from cluster.values.members import NodeId
+from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
+from cluster.values.versions import EMPTY, put
 from tests.rooms.room_calls import Show
 from tests.world import World
 

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.effects import ClusterRooms
 from cluster.inputs import LeaveCommand, RequestId, RoomsQuery
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.rooms.room_calls import Show
 from tests.world import World
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.rooms.behaviour import BehaviourName, RoomName
+from cluster.values.rooms import BehaviourName, RoomName
 
 
 @pytest.mark.parametrize("name", ["room-7", "7", "a.b~c_D", "-", "x" * 64])

@@ -16,7 +16,7 @@ from cluster.facts import (
 )
 from cluster.inputs import DrainCommand, LeaveCommand, RoomsQuery, SubscribeCommand, TopicQuery
 from cluster.messages import BroadcastItems, PutRequest, Refusal, RoomAsk, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import room_key
+from cluster.values.rooms import room_key
 from tests.rooms.room_calls import Show
 from tests.world import World
 

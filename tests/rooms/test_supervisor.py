@@ -7,8 +7,6 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, RoomsConfig
-from cluster.membership.members import NodeId
-from cluster.rooms.behaviour import Token
 from cluster.rooms.runner import (
     Escalate,
     GiveUp,
@@ -18,6 +16,8 @@ from cluster.rooms.runner import (
     Supervisor,
     SupervisorDecision,
 )
+from cluster.values.members import NodeId
+from cluster.values.rooms import Token
 
 CONFIG = RoomsConfig()
 FIRST, SECOND_LIFE = Token(1, NodeId("n1"), 1), Token(2, NodeId("n1"), 1)

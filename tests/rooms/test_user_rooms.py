@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from cluster.effects import TopicHistory
 from cluster.inputs import TopicQuery
 from cluster.messages import Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import CallbackContext, CrashError, RoomTimer
+from cluster.rooms.behaviour import CrashError, RoomTimer
 from cluster.rooms.json_room import (
     JsonBehaviour,
     JsonRoom,
@@ -26,6 +26,7 @@ from cluster.rooms.json_room import (
 )
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
+from cluster.values.rooms import CallbackContext
 from tests.rooms.room_calls import Show, request
 from tests.rooms.room_files import INVALID_ROOM_FILES
 from tests.world import World

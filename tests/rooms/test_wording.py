@@ -10,12 +10,13 @@ from typing import Any
 
 import pytest
 
-from cluster.membership.members import NodeId
 from cluster.messages import Refusal, RoomRequest
-from cluster.rooms.behaviour import CallbackContext, CrashError, UnknownMessageError
+from cluster.rooms.behaviour import CrashError, UnknownMessageError
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, RoomContext, TookTooLongError
 from cluster.rooms.quiz import BEHAVIOURS, PLAYERS_MAX, Quiz, QuizBehaviour
 from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
+from cluster.values.members import NodeId
+from cluster.values.rooms import CallbackContext
 from tests.rooms.room_calls import Show
 from tests.rooms.room_files import INVALID_ROOM_FILES
 from tests.runtime.wording import assert_wording, error_text

@@ -10,9 +10,9 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, Final, Literal, get_args
 
-from cluster.membership.members import Address
 from cluster.runtime.network import addresses
 from cluster.runtime.process import new_event_loop
+from cluster.values.members import Address
 
 Break = Literal["reset", "half-close", "close"]
 BREAKS: Final[tuple[Break, ...]] = get_args(Break)

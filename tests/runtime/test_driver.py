@@ -31,7 +31,6 @@ from cluster.inputs import (
     SnapshotQuery,
     TimerFired,
 )
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     ClientAnswer,
     ClientCall,
@@ -49,7 +48,8 @@ from cluster.runtime import clock
 from cluster.runtime.driver import Driver
 from cluster.runtime.network import addresses
 from cluster.runtime.storage.store import Store
-from cluster.store.crdt import CounterAdd
+from cluster.values.crdt import CounterAdd
+from cluster.values.members import Address, NodeId
 from cluster.wire import DATAGRAM_MARK, Deframer, decode, encode_frame
 from tests.runtime.soon import soon
 

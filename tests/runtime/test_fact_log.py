@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from cluster.facts import Fact, FactsLost, NodeStopped
-from cluster.membership.members import NodeId
 from cluster.runtime.feeds import FactLog, Observer, StoppedError
+from cluster.values.members import NodeId
 
 N1 = NodeId("n1")
 EPOCH = 5

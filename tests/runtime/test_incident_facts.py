@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.facts import Fact, FactsLost, HintsDelivered, MessageSent, Payload
-from cluster.membership.members import NodeId
 from cluster.runtime.feeds import IncidentFacts
+from cluster.values.members import NodeId
 
 N1 = NodeId("n1")
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 
 from cluster.config import SpreadConfig
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastItem
 from cluster.runtime.feeds import TopicListener, TopicListeners
+from cluster.values.members import NodeId
 
 
 def item(number: int, topic: str = "news", size: int = 1) -> BroadcastItem:

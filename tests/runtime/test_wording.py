@@ -20,7 +20,6 @@ from cluster.__main__ import run_node
 from cluster.compat.adapters.storage import explain_os_error
 from cluster.encryption import Keyring
 from cluster.inputs import NamesChanged
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import node_log
 from cluster.runtime.network import addresses
 from cluster.runtime.network.faults import TransportFault, TransportFaults
@@ -32,6 +31,7 @@ from cluster.runtime.storage.datadir import StoreError
 from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.store import Store
 from cluster.text_files import SecretError
+from cluster.values.members import Address, NodeId
 from cluster.wire import SealError, encode_frame
 from tests.runtime.failures import INVALID_OPTIONS
 from tests.runtime.network.linked_nodes import exchanges, ping, raw

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 
 from cluster.api import routes_kv
-from cluster.membership.members import MemberState, NodeId, supersedes
 from cluster.membership.membership import Membership
 from cluster.membership.suspicion import Suspicions
 from cluster.outbox import OnDisk, Outbox
@@ -21,6 +20,7 @@ from cluster.store.hints import Hints
 from cluster.store.operations import Operation, WriteRequest
 from cluster.store.transfer import Transfers
 from cluster.store.writes import Writes
+from cluster.values.members import MemberState, NodeId, supersedes
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from cluster.sim.invariants import HistoryInvariant
 from cluster.sim.options import draw_options
 from cluster.sim.simulator import World
 from cluster.sim.trial import Trial
-from cluster.store.versions import Sibling, Versions
+from cluster.values.versions import Sibling, Versions
 
 SEED = 11
 

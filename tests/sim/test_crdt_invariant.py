@@ -8,12 +8,12 @@ import pytest
 
 from cluster.analysis.history import OperationKind
 from cluster.config import DataConfig
-from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse
 from cluster.sim.clients import KeyLog, KeyOperation
 from cluster.sim.invariants import InvariantBrokenError, TypedValueInvariant, ViolationCode
-from cluster.store.crdt import CounterAdd, SetAdd, SetRemove, Update, update_versions
-from cluster.store.versions import EMPTY, Context, Versions
+from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update, update_versions
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, Context, Versions
 from tests.message_data import extract_data
 from tests.sim.test_invariants import judged
 

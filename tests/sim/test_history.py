@@ -11,8 +11,8 @@ from cluster.config import SECOND, DataConfig
 from cluster.sim.clients import KeyLog, jepsen_history
 from cluster.sim.options import draw_options
 from cluster.sim.trial import Trial
-from cluster.store.crdt import CounterAdd, SetAdd, Update, update_versions
-from cluster.store.versions import EMPTY, Versions, put
+from cluster.values.crdt import CounterAdd, SetAdd, Update, update_versions
+from cluster.values.versions import EMPTY, Versions, put
 
 SEED = 11
 

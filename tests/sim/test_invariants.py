@@ -19,7 +19,6 @@ from cluster.facts import (
     PulseReported,
     RingChanged,
 )
-from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.messages import WriteResponse
 from cluster.sim.clients import KeyLog
 from cluster.sim.faults import Episode
@@ -37,9 +36,10 @@ from cluster.sim.invariants import (
     SurvivalInvariant,
 )
 from cluster.sim.simulator import World
-from cluster.snapshot import OperationRates, RingTable
 from cluster.store.ring import partition_of
-from cluster.store.versions import EMPTY, Record, Sibling, Versions, put
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.snapshot import OperationRates, RingTable
+from cluster.values.versions import EMPTY, Record, Sibling, Versions, put
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 KEY, RAW = "r1", b"r1"

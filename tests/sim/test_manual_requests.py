@@ -8,7 +8,6 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, OperationFinished
-from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.interactive import (
     WORKLOAD_START_US,
@@ -20,6 +19,7 @@ from cluster.sim.interactive import (
 )
 from cluster.sim.manual_requests import TIMEOUT_US, ManualRequest, ReplicaQuery, RequestResult
 from cluster.sim.simulator import START
+from cluster.values.members import NodeId
 
 
 class User:

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from cluster.config import DEMO, MS, SECOND
 from cluster.effects import Persist, PutRecord, Response
 from cluster.inputs import DrainCommand
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.outbox import Outbox
 from cluster.sim.options import draw_options
@@ -16,7 +15,8 @@ from cluster.sim.simulator import World
 from cluster.sim.trial import run_trial
 from cluster.store.ring import partition_of
 from cluster.store.transfer import PartitionTransfer, SourceChoice
-from cluster.store.versions import EMPTY, Record, put
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, Record, put
 from tests.sim.test_world import agreed, asked, formed
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
-from cluster.faults import FAULTS, LastingFault
 from cluster.sim.faults import Episode, EpisodeInjector, victims
 from cluster.sim.options import NAMES, FaultsName, draw_options
 from cluster.sim.schedules import draw_episodes, fault_rates
 from cluster.sim.simulator import World
+from cluster.values.faults import FAULTS, LastingFault
 
 MINUTE = 60 * SECOND
 

@@ -19,7 +19,6 @@ from cluster.facts import (
     TermBegan,
     WorkloadCounted,
 )
-from cluster.membership.members import NodeId
 from cluster.sim.interactive import (
     ManualFault,
     Play,
@@ -30,6 +29,7 @@ from cluster.sim.interactive import (
     WatchSession,
 )
 from cluster.sim.simulator import START
+from cluster.values.members import NodeId
 
 LONG_US = 10_000_000
 """Real-time budget that no command in these tests exhausts."""

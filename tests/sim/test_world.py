@@ -12,12 +12,12 @@ import pytest
 
 from cluster.config import DEMO, MS, SECOND
 from cluster.effects import Persist, PutRecord, Response
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.disk import Disk
 from cluster.sim.network import LinkConditions, Network
 from cluster.sim.simulator import World
-from cluster.store.versions import EMPTY, Record, put
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import EMPTY, Record, put
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 STORY = """

@@ -11,7 +11,6 @@ from cluster.config import DEMO, SECOND
 from cluster.effects import DropRecord
 from cluster.facts import TreeCompared, TreeRebuilt
 from cluster.inputs import Received
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import (
     GetRequest,
     LeafKeys,
@@ -25,7 +24,8 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.store.ring import partition_of
-from cluster.store.versions import (
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import (
     EMPTY,
     Record,
     Versions,

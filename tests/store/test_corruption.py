@@ -6,10 +6,10 @@ from cluster.config import DEMO, SECOND
 from cluster.effects import Response
 from cluster.facts import Fact, PulseReported, RecordCorrupted, SnapshotTaken
 from cluster.inputs import SnapshotQuery
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse
 from cluster.sim.simulator import World
 from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
 from tests.world import World as Small
 
 KEYS = 60

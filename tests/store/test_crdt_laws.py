@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from cluster.config import DataConfig
-from cluster.store.crdt import (
+from cluster.values.crdt import (
     PREFIX,
     TYPES,
     CounterAdd,
@@ -39,7 +39,7 @@ from cluster.store.crdt import (
     typed,
     update_versions,
 )
-from cluster.store.versions import EMPTY, TypeName, Versions, merge, put
+from cluster.values.versions import EMPTY, TypeName, Versions, merge, put
 from tests.message_data import extract_data
 
 REPLICAS = 3

@@ -9,9 +9,9 @@ from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import DEMO, SECOND
 from cluster.facts import DrainEnded, DrainProgressed, Fact, HintsHandedOver, SnapshotTaken
 from cluster.inputs import DrainCommand, LeaveCommand, RequestId, SnapshotQuery, TransferCommand
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.store.ring import partition_of
+from cluster.values.members import MemberState, NodeId
 from tests.message_data import extract_data
 from tests.store.test_transfers import loaded, running, slow
 from tests.world import World

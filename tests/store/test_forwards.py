@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from cluster.inputs import Received
-from cluster.membership.members import NodeId
 from cluster.messages import Forward, Forwarded, Packet, PutRequest, Refusal, WriteResponse
 from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
 from tests.world import World
 
 

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND
 from cluster.effects import PutHint
 from cluster.facts import HintsExpired
-from cluster.membership.members import NodeId
 from cluster.runtime.storage.store import Store
-from cluster.snapshot import HintCount
 from cluster.store.hints import Hints
+from cluster.values.members import NodeId
+from cluster.values.snapshot import HintCount
 from tests.runtime.soon import soon
 from tests.world import World
 

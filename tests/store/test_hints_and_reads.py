@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND
 from cluster.facts import CopiesDropped, HintsExpired, PulseReported
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.store.ring import partition_of
+from cluster.values.members import MemberState, NodeId
 from tests.world import World
 
 STUBBORN = replace(DEMO.membership, evict_after_us=600 * SECOND)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from cluster.facts import CopiesDropped
 from cluster.inputs import Received
-from cluster.membership.members import NodeId
 from cluster.messages import (
     GetRequest,
     Packet,
@@ -14,6 +13,7 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.store.ring import build_ring, partition_of
+from cluster.values.members import NodeId
 from tests.world import World
 
 

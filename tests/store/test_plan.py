@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.membership.members import NodeId
 from cluster.store.ring import PlanError, Ring, build_ring, plan
+from cluster.values.members import NodeId
 
 SLACK = 1.06
 N1, N2, N3, N4, N9 = (NodeId(n) for n in ("n1", "n2", "n3", "n4", "n9"))

@@ -19,7 +19,6 @@ from cluster.facts import (
     TransferWaited,
 )
 from cluster.inputs import Received, RequestId
-from cluster.membership.members import MemberState
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -33,9 +32,10 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.sim.simulator import NO_SPACE
-from cluster.store.crdt import CounterAdd, typed
 from cluster.store.ring import partition_of
-from cluster.store.versions import EMPTY, Context, put
+from cluster.values.crdt import CounterAdd, typed
+from cluster.values.members import MemberState
+from cluster.values.versions import EMPTY, Context, put
 from tests.message_data import extract_data
 from tests.world import World
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cluster.effects import DropRecord, PutRecord
-from cluster.membership.members import MemberState
 from cluster.messages import GetRequest, ReadResponse, Refusal, UpdateRequest, WriteResponse
-from cluster.store.crdt import (
+from cluster.store.ring import partition_of
+from cluster.values.crdt import (
     CounterAdd,
     MapRemove,
     MapUpdate,
@@ -17,7 +17,7 @@ from cluster.store.crdt import (
     Update,
     typed,
 )
-from cluster.store.ring import partition_of
+from cluster.values.members import MemberState
 from tests.world import World
 
 KEY = b"list"

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.membership.members import NodeId
 from cluster.store.ring import Ring, build_ring, key_hash, partition_of
+from cluster.values.members import NodeId
 
 SLACK = 1.06
 names = st.lists(

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from cluster.config import DEMO
 from cluster.facts import DrainEnded, PartitionFilled
 from cluster.inputs import LeaveCommand, RequestId
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.store.ring import Ring, build_ring
+from cluster.values.members import NodeId
 from tests.world import World
 
 SEEDS = 20

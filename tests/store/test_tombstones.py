@@ -11,7 +11,6 @@ from cluster.config import DEMO, MS, SECOND, ReapConfig
 from cluster.effects import PutRecord
 from cluster.facts import ReapingWaited, TombstonesReaped
 from cluster.inputs import LeaveCommand, Received
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -24,10 +23,11 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.store import crdt
-from cluster.store.crdt import CounterAdd
 from cluster.store.ring import partition_of
-from cluster.store.versions import Context, Versions
+from cluster.values import crdt
+from cluster.values.crdt import CounterAdd
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import Context, Versions
 from tests.message_data import extract_data
 from tests.world import World
 

@@ -14,10 +14,10 @@ from cluster.facts import (
     TransferStarted,
 )
 from cluster.inputs import TransferCommand
-from cluster.membership.members import NodeId
 from cluster.messages import FetchPage, PutRequest, Refusal, WriteResponse
-from cluster.snapshot import TransferRow
 from cluster.store.transfer import CANCELLED
+from cluster.values.members import NodeId
+from cluster.values.snapshot import TransferRow
 from tests.world import World
 
 KEYS = 240

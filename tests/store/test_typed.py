@@ -9,7 +9,6 @@ import pytest
 
 from cluster.effects import DropRecord
 from cluster.inputs import RequestId
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import (
     Forward,
     Forwarded,
@@ -21,10 +20,19 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.store import crdt
-from cluster.store.crdt import CounterAdd, LwwSet, MapUpdate, RegisterSet, SetAdd, SetRemove, Update
 from cluster.store.ring import partition_of
-from cluster.store.versions import merge
+from cluster.values import crdt
+from cluster.values.crdt import (
+    CounterAdd,
+    LwwSet,
+    MapUpdate,
+    RegisterSet,
+    SetAdd,
+    SetRemove,
+    Update,
+)
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import merge
 from tests.world import World
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")

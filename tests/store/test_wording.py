@@ -7,10 +7,12 @@ import pytest
 from cluster.config import DEMO, DataConfig
 from cluster.facts import ReapingWaited, TransferWaited
 from cluster.inputs import DrainCommand
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import DeleteRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.simulator import NO_SPACE
-from cluster.store.crdt import (
+from cluster.store.replica import _TYPED_VALUE_CONFLICT
+from cluster.store.ring import PlanError, build_ring, plan
+from cluster.store.transfer import CANCELLED
+from cluster.values.crdt import (
     CounterAdd,
     MapUpdate,
     RegisterSet,
@@ -19,10 +21,8 @@ from cluster.store.crdt import (
     UpdateRejection,
     update_versions,
 )
-from cluster.store.replica import _TYPED_VALUE_CONFLICT
-from cluster.store.ring import PlanError, build_ring, plan
-from cluster.store.transfer import CANCELLED
-from cluster.store.versions import EMPTY, Versions, merge
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import EMPTY, Versions, merge
 from tests.world import World
 
 pytestmark = pytest.mark.wording

@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from cluster.config import SECOND
 from cluster.facts import FlowMeasured
 from cluster.inputs import FlowCommand
-from cluster.membership.members import NodeId
 from cluster.messages import FlowDemand, FlowItems
-from cluster.streams.pipeline import FlowSpec, StageRow, StageSpec, Way
 from cluster.streams.stage import PipelineStage
+from cluster.values.members import NodeId
+from cluster.values.pipelines import FlowSpec, StageRow, StageSpec, Way
 from tests.world import World
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

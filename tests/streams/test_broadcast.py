@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from cluster.config import MS, SECOND, SpreadConfig
 from cluster.facts import MessagesMissed
 from cluster.inputs import LinksCommand, PublishCommand
-from cluster.membership.members import NodeId
 from cluster.messages import BroadcastDigest, BroadcastItem, Refusal
 from cluster.streams.topics import MessageLog, tree_links
+from cluster.values.members import NodeId
 from tests.streams.topic_world import all_have, carried, cluster, publish, seen
 
 # --- the tree ------------------------------------------------------------------------------------

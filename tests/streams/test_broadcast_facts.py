@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from cluster.config import DEMO, ObserveConfig, SpreadConfig
 from cluster.facts import Fact, TopicDelivered, TopicPublished
 from cluster.inputs import PublishCommand, ScatterCommand, SubscribeCommand
-from cluster.membership.members import NodeId
 from cluster.messages import Refusal
+from cluster.values.members import NodeId
 from tests.streams.topic_world import all_have, cluster, publish
 from tests.world import World
 

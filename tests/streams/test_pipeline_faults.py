@@ -9,10 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import DEMO, SECOND
-from cluster.membership.members import NodeId
 from cluster.messages import FlowDemand, FlowItem
 from cluster.streams.links import Inlet, Outlet
-from cluster.streams.pipeline import ArrivalSource, TokenBucket, Way
+from cluster.streams.pipeline import ArrivalSource, TokenBucket
+from cluster.values.members import NodeId
+from cluster.values.pipelines import Way
 from tests.streams.pipeline_world import N1, N2, N3, Books, asked_and_sent, declare, three, world_of
 
 WAYS: list[Way] = ["unbounded", "shed", "demand"]

@@ -10,7 +10,7 @@ from cluster.effects import KnownFlows
 from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
 from cluster.inputs import FlowCommand, FlowQuery, FlowStop
 from cluster.messages import Refusal
-from cluster.streams.pipeline import MAX_DEMAND, FlowSpec, StageSpec, Way
+from cluster.values.pipelines import MAX_DEMAND, FlowSpec, StageSpec, Way
 from tests.streams.pipeline_world import (
     COST_US,
     N1,

@@ -6,8 +6,8 @@ from cluster.config import MS, SpreadConfig
 from cluster.effects import DeliverToListeners, ScatterResult
 from cluster.facts import PulseReported
 from cluster.inputs import ListenCommand, PublishCommand, ScatterCommand, SubscribeCommand
-from cluster.membership.members import NodeId
 from cluster.messages import Refusal, SubscriberMessage, SubscribersAnswer, SubscribersAsk
+from cluster.values.members import NodeId
 from tests.streams.topic_world import carried, cluster, publish, seen
 from tests.world import World
 

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from cluster.config import SECOND
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.check import DeckReport, check
 from talk.deck.model import Act, ClusterSpec, Deck
 from talk.rehearsal import KIND, Rehearsal, experiment_results_path, slide_names

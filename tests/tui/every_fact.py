@@ -89,9 +89,9 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
-from cluster.findings import Finding
-from cluster.membership.members import Address, Claim, MemberState, NodeId
-from cluster.observed import (
+from cluster.values.findings import Finding
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.observed import (
     GroupOpinion,
     LinkTraffic,
     NamedProcess,
@@ -103,9 +103,9 @@ from cluster.observed import (
     RingOpinion,
     SkippedCheck,
 )
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import DrainRow, HintCount, OperationRates
-from cluster.streams.pipeline import StageRow
+from cluster.values.pipelines import StageRow
+from cluster.values.rooms import Token
+from cluster.values.snapshot import DrainRow, HintCount, OperationRates
 from tests.tui.story import SECOND, START, table
 
 N1, N2 = NodeId("n1"), NodeId("n2")

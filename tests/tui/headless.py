@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 from textual.pilot import Pilot
 
-from cluster.faults import FaultOrder
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp

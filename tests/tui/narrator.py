@@ -35,8 +35,9 @@ from cluster.facts import (
     WindowClosed,
     WorkloadCounted,
 )
-from cluster.membership.members import Address, Claim, MemberState, NodeId
-from cluster.snapshot import (
+from cluster.store.ring import build_layout, build_ring
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.snapshot import (
     NO_MASTER,
     DurationBuckets,
     FollowedMaster,
@@ -47,7 +48,6 @@ from cluster.snapshot import (
     TreeComparison,
     bucket_of,
 )
-from cluster.store.ring import build_layout, build_ring
 from tui.view.model import LAB, OBSERVER
 
 MS: Final = 1_000

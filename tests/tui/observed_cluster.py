@@ -8,8 +8,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.facts import Fact
-from cluster.membership.members import MemberState, NodeId
-from cluster.observed import (
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import (
     GroupView,
     NamedProcess,
     PeerTraffic,
@@ -17,7 +17,7 @@ from cluster.observed import (
     RingTerms,
     SystemTraits,
 )
-from cluster.snapshot import EngineInfo
+from cluster.values.snapshot import EngineInfo
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene

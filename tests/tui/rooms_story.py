@@ -28,10 +28,10 @@ from cluster.facts import (
     SupervisorEscalated,
     Via,
 )
-from cluster.membership.members import Address, NodeId
-from cluster.rooms.behaviour import NO_TOKEN, Token, room_key
-from cluster.snapshot import NO_ROOMS, RoomCounts, RoomRow
 from cluster.store.ring import partition_of
+from cluster.values.members import Address, NodeId
+from cluster.values.rooms import NO_TOKEN, Token, room_key
+from cluster.values.snapshot import NO_ROOMS, RoomCounts, RoomRow
 from tests.tui.narrator import ALIVE, DEAD_STATE, MS, N4, SECOND, SUSPECT, Teller
 from tests.tui.story import KILLED, fall, mourn, opening, scene_at, view_at
 from tui.view.model import LAB

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tests.tui.story import DEAD, KILLED, N4, QUIET, SUSPECTED, view_at
 from tui.draw.frame import Jump
 from tui.screens.panels.links import finding_target, line_links, text_links

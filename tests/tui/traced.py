@@ -8,8 +8,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.facts import Fact, OperationStarted
-from cluster.membership.members import MemberState
 from cluster.messages import GetRequest, PutRequest
+from cluster.values.members import MemberState
 from tests.world import World
 from tui.draw.frame import Frame
 from tui.fold.fold import fold

@@ -16,11 +16,11 @@ from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName, C
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.inputs import SnapshotQuery
-from cluster.membership.members import NodeId
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import START, Host, World
+from cluster.values.members import NodeId
 from tui.api.simulated_transport import SIMULATION_LOCK, SimulatedTransport
 from tui.api.status import Status
 from tui.fold.fold import fold

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.analysis.incidents.model import Incident
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.cli.text.layout import to_json
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status

@@ -14,7 +14,7 @@ from tui.cli.parser import closest
 from tui.engines.registry import ENGINES, examples
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
-"""Copy of `cluster.rooms.behaviour.ROOM_NAME_PATTERN`, which is too slow to import for `--help`."""
+"""Copy of `cluster.values.rooms.ROOM_NAME_PATTERN`, which is too slow to import for `--help`."""
 HOST = r"|\[[0-9A-Fa-f:.]+\]|[0-9A-Fa-f]*:[0-9A-Fa-f:.]*|[\w-]{1,63}(\.[\w-]{1,63})*"
 
 

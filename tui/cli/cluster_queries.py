@@ -23,9 +23,9 @@ from cluster.facts import (
     read_fact,
     read_facts,
 )
-from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.runtime.clock import now
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address, Claim, MemberState, NodeId
 from tui.cli.errors import NoAnswerError
 from tui.fold.fold import fold
 from tui.sources.live import is_forwarded, is_reachable

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from cluster.findings import STILL_SERVING_PREFIX
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
+from cluster.values.findings import STILL_SERVING_PREFIX
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
 from tui.compat.clauses import NONE, as_clauses
 from tui.status.health.checks import check_failing_operations, disks_refuse, lost_disks
 from tui.status.health.incidents import accusations, audit_was_early

@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.status.details.next_steps import reason_text
 from tui.status.health.checks import check_failing_operations, check_key_availability
 from tui.status.health.refusals import add_refusals

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import (
     epmd_timeout,
     parse_names_response,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.etcd.client import TERMS
 from tui.engines.http import classify_http_error
 

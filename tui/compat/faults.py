@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from cluster.compat.signatures import stand_in
-from cluster.faults import ORDERS, FaultOrder
-from cluster.membership.members import NodeId
+from cluster.values.faults import ORDERS, FaultOrder
+from cluster.values.members import NodeId
 from tui.commands import InjectFault, ShowNode
 from tui.dashboard.actions import FaultInjector, FaultQueue
 from tui.view.model import ClusterView

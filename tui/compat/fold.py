@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster import facts
 from cluster.analysis.masters import MASTER_FACTS
 from cluster.facts import Fact, MemberChanged
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.fold import log_lines
 from tui.fold.draft import ViewDraft
 from tui.fold.fold import KINDS, describe_fact

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.redis.failures import classify_error
 from tui.engines.redis.health.queries import down_node_clauses
 from tui.engines.redis.slots import (

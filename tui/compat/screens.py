@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from cluster.analysis.incidents.model import StageName
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.facts import OperationStarted
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ink_at, ink_index
 from tui.glyphs import SETS
 from tui.keys import Key, footer_label

@@ -12,8 +12,8 @@ import msgspec
 from cluster.facts import (
     PulseReported,
 )
-from cluster.membership.members import Address, NodeId
 from cluster.runtime.clock import now as now_us
+from cluster.values.members import Address, NodeId
 from tui.fold.fold import fold
 from tui.sources.live import LiveSource
 from tui.sources.polled import SETTLED_S, read_cluster, watch_cluster

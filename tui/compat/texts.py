@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.snapshot import EngineInfo, ReportedFigure
-from cluster.store.versions import Context, CopyShown
+from cluster.values.snapshot import EngineInfo, ReportedFigure
+from cluster.values.versions import Context, CopyShown
 from tui.status.details.next_steps import required_action_texts
 from tui.view.model import ClusterView
 

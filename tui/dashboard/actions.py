@@ -13,9 +13,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, Protocol
 
-from cluster.faults import BY_ORDER, Fault, FaultOrder
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
+from cluster.values.faults import BY_ORDER, Fault, FaultOrder
+from cluster.values.members import NodeId
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.state import DashboardState
 from tui.keys import is_isolated

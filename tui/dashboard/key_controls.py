@@ -6,7 +6,7 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NOBODY
+from cluster.values.members import NOBODY
 from tui.dashboard.actions import SHOWING_PAST
 from tui.dashboard.feed import (
     KEY_MARK,

@@ -15,10 +15,10 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, HttpApiError, key_path
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
-from cluster.store.versions import CopyShown
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import CopyShown
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
 from tui.status.details.key_detail import locate_key, query_unavailable_reason, used_keys

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
 from tui.status.details.key_detail import locate_key

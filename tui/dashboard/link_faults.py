@@ -9,9 +9,9 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from cluster.faults import FaultOrder
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
 from tui.dashboard.actions import ONLY_CUTS
 from tui.view.model import ClusterView
 
@@ -170,7 +170,7 @@ class LinkFaults:
 
     async def _send_order(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:
         from cluster.api.http_client import HttpApiClient
-        from cluster.membership.members import Address
+        from cluster.values.members import Address
 
         async with HttpApiClient(Address(address), timeout_s=ORDER_TIMEOUT_S) as client:
             await client.fault(kind, peers=peers)

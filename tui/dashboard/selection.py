@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.frame import APPLICATION, ROOM
 from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName

@@ -8,7 +8,7 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from cluster.faults import ORDERS
+from cluster.values.faults import ORDERS
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine
 from tui.dashboard.compare_player import ComparePlayer

@@ -12,9 +12,9 @@ from typing import Generic
 
 from msgspec.structs import replace
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
-from cluster.snapshot import EngineInfo
+from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import EngineInfo
 from tui.engines.checks import (
     check_missing_members,
     check_unknown_addresses,

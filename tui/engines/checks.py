@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.errors import NO_SERVER_KINDS, UNRESPONSIVE, PollError
 from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.engines.poll import PolledNode

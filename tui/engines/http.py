@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from msgspec.json import decode
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.errors import PollError, SystemTerms, classify_connection_error
 
 if TYPE_CHECKING:

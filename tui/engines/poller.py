@@ -25,7 +25,7 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.errors import PollError
 
 Reply = TypeVar("Reply")

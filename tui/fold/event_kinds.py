@@ -18,7 +18,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.view.model import NodeView
 
 

@@ -57,7 +57,7 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
-from cluster.membership.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_order
 from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, observation_phrase
 from tui.status.state.legacy_findings import upgrade

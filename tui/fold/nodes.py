@@ -35,8 +35,8 @@ from cluster.facts import (
     TransferWaited,
     TreeCompared,
 )
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import HintCount, RingTable, TransferRow, TreeComparison
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import HintCount, RingTable, TransferRow, TreeComparison
 from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
 from tui.view.trace import family_totals
 

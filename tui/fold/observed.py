@@ -12,7 +12,7 @@ from cluster.facts import (
     RingsObserved,
     TrafficObserved,
 )
-from cluster.observed import NodeRecovery, ObservedGroup, ObservedRing
+from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing
 from tui.status.state.observed import ring_title, skipped_text, stage_progress
 from tui.view.format import Phrase, counted, duration
 from tui.view.model import ObservedState

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from cluster.analysis.incidents.member_views import changed_names
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import (
     RECENT_US,
     connected_components,

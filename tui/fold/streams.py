@@ -12,7 +12,7 @@ from cluster.facts import (
     TopicDelivered,
     TopicPublished,
 )
-from cluster.streams.pipeline import StageRow
+from cluster.values.pipelines import StageRow
 from tui.view.model import (
     BROADCASTS_MAX,
     FLOW_HISTORY_MAX,

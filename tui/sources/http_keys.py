@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.view.key_operation import KeyOperation, display_value
 from tui.view.model import ClusterView
 

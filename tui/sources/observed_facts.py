@@ -21,8 +21,8 @@ from cluster.facts import (
     RingsObserved,
     TrafficObserved,
 )
-from cluster.membership.members import NodeId, natural_order
-from cluster.observed import (
+from cluster.values.members import NodeId, natural_order
+from cluster.values.observed import (
     NOT_REPORTED,
     GroupOpinion,
     GroupView,

@@ -13,8 +13,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NOBODY, MemberState, NodeId, natural_order
-from cluster.observed import NamedProcess, NodeRecovery, ProcessMove, RecoveryStage
+from cluster.values.members import NOBODY, MemberState, NodeId, natural_order
+from cluster.values.observed import NamedProcess, NodeRecovery, ProcessMove, RecoveryStage
 from tui.engines.poll import Poll
 from tui.sources.sanitize import safe_stage
 from tui.view.format import joined

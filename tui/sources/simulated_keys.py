@@ -7,11 +7,11 @@ import json
 from msgspec.structs import replace
 
 from cluster.api.routes_kv import describe_copy
-from cluster.membership.members import NodeId
 from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.manual_requests import RequestResult
-from cluster.store.crdt import typed
-from cluster.store.versions import Versions, live_siblings
+from cluster.values.crdt import typed
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions, live_siblings
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, KeyOutcome, display_value
 

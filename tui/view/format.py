@@ -8,9 +8,9 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
 from tui.view.model import LAB, OBSERVER
 from tui.view.text_width import clip, clip_end, text_width
 

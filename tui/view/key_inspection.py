@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.store.versions import CopyShown
+from cluster.values.members import NodeId
+from cluster.values.versions import CopyShown
 
 if TYPE_CHECKING:
     NodeKey = NodeId | Any

@@ -6,7 +6,7 @@ from typing import Final, Literal, Protocol
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
 from tui.view.text_width import clip, text_width

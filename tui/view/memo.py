@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
     NodeKey = NodeId | Any

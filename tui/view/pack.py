@@ -22,8 +22,8 @@ import msgspec
 from msgspec import Struct
 
 from cluster.facts import Basis, Fact, FactId, KindUnknown, Payload, read_payload
-from cluster.membership.members import NodeId
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NodeId
 
 LEVEL: Final = 1
 """The zlib compression level. Level 6 would save 15% of the bytes and take three times as long."""

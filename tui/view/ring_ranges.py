@@ -13,8 +13,8 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout
 
 
 def build_layout(

@@ -8,11 +8,9 @@ import msgspec
 from msgspec import Struct
 
 from cluster.facts import Fact, StartReason
-from cluster.membership.members import NOBODY, NodeId
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import (
-    RoomState,
-)
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.rooms import Token
+from cluster.values.snapshot import RoomState
 
 if TYPE_CHECKING:
     NodeKey = NodeId | Any

@@ -56,7 +56,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.membership.members import SUSPECT, MemberState, NodeId
+from cluster.values.members import SUSPECT, MemberState, NodeId
 
 INCIDENTS_MAX: Final = 50
 INJECTED: Final = ("kill", "pause", "isolate")

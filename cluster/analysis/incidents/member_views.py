@@ -37,9 +37,9 @@ from cluster.facts import (
     SuspicionRaised,
     WindowClosed,
 )
-from cluster.faults import FAULTS, FaultKind
-from cluster.membership.members import Claim, MemberState, NodeId
-from cluster.snapshot import RingTable, TreeComparison
+from cluster.values.faults import FAULTS, FaultKind
+from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.snapshot import RingTable, TreeComparison
 
 RECENT_US: Final = 3_000_000
 """Microseconds without a fact from a node, after which the node's opinions are ignored."""
@@ -309,12 +309,12 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
             return cluster  # A corrupt record or a slow disk can't make a node unresponsive.
         case FaultInjected():
             fault = ActiveFault(payload.kind, payload.subject, payload.peers, fact.at, fact.id)
-            return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
+            return cluster.with_faults((*cluster.values.faults, fault)[-FAULTS_MAX:])
         case FaultHealed():
             return cluster.with_faults(
                 tuple(
                     fault
-                    for fault in cluster.faults
+                    for fault in cluster.values.faults
                     if not ends_fault(fault, payload) and not _is_part_of(fault, payload)
                 )
             )

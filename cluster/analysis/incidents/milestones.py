@@ -18,7 +18,7 @@ from cluster.facts import (
     PulseReported,
     SuspicionConfirmed,
 )
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:

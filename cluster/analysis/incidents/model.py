@@ -11,7 +11,7 @@ from msgspec import Struct
 from cluster.facts import (
     FactId,
 )
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 StageName = Literal[
     "silent",  # From the fault or the last sign of life until a node suspects the subject.

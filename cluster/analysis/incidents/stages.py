@@ -30,8 +30,8 @@ from cluster.facts import (
     HintsDelivered,
     PartitionFilled,
 )
-from cluster.faults import FAULTS
-from cluster.membership.members import ALIVE, NOBODY, MemberState, NodeId
+from cluster.values.faults import FAULTS
+from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
 
 UNNOTICED_US: Final = 1_000_000
 """Microseconds after the end of an undetected fault at which its incident is closed as a false

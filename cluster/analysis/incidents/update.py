@@ -18,7 +18,7 @@ from cluster.facts import (
     Fact,
     FactId,
 )
-from cluster.membership.members import NOBODY, SUSPECT, MemberState, NodeId
+from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
 
 CAUSES_MAX: Final = 4
 REMOVED: Final = MemberState.REMOVED

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 
 def name_list(who: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from cluster.store import crdt
-from cluster.store.crdt import (
+from cluster.values import crdt
+from cluster.values.crdt import (
     AddWinsSet,
     Counter,
     CounterAdd,

@@ -22,10 +22,10 @@ from cluster.experiments.pairs import model as pair_record
 from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizRooms
 from cluster.experiments.pairs.model import Pair, PairClaim, PairRecord, PairRun, Progress, Variant
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
-from cluster.membership.members import MemberState, NodeId
 from cluster.sim.cluster import SimulatedCluster, TimedAnswer
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool
+from cluster.values.members import MemberState, NodeId
 
 OVERLAY_TIMERS: Final = frozenset((PROMOTE, SHUFFLE))
 

@@ -12,11 +12,11 @@ from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan,
 from cluster.config import ArchitectureConfig
 from cluster.facts import Fact
 from cluster.lab.quiz_load import LoadHistory
-from cluster.membership.members import NOBODY, NodeId
 from cluster.sim.clients import values_of
-from cluster.store.crdt import typed
 from cluster.store.ring import fixed_master
-from cluster.store.versions import Versions
+from cluster.values.crdt import typed
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.versions import Versions
 
 
 def began(

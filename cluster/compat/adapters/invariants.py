@@ -9,11 +9,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.compat.adapters.operations import record_of
-from cluster.membership.members import NodeId
 from cluster.sim import invariants
 from cluster.sim.clients import KeyLog
 from cluster.sim.simulator import World
-from cluster.store.versions import Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
 
 LostSince = Callable[[NodeId, int, bytes], bool]
 

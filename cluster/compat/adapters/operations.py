@@ -12,11 +12,11 @@ from typing import Any, Final
 
 from cluster.analysis.history import OperationLog, text_of
 from cluster.compat.aliases import deprecated
-from cluster.membership.members import NOBODY, NodeId
-from cluster.rooms.behaviour import NO_TOKEN, Token
 from cluster.sim.clients import UPDATES, KeyLog, KeyOperation, values_of
 from cluster.sim.room_clients import RoomOperation
-from cluster.store.versions import Context, Versions
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.rooms import NO_TOKEN, Token
+from cluster.values.versions import Context, Versions
 
 Convert = Callable[[Any], Any]
 _KINDS: Final[dict[str, Any]] = {"put": "write", "get": "read"}

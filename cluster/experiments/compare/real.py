@@ -57,12 +57,12 @@ from cluster.facts import (
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.membership.members import Address, NodeId
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
 from cluster.sim.clients import values_of
 from cluster.sim.faults import Episode
 from cluster.sim.simulator import RandomStreams
+from cluster.values.members import Address, NodeId
 
 COLLECTED_FACT_TYPES: Final = (
     ProcessObserved,

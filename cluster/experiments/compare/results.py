@@ -16,7 +16,7 @@ from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.masters import DiscardedWrites, MasterSpan
 from cluster.analysis.measures import KeyMoves, Measures
 from cluster.config import MS, SECOND, ArchitectureName
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 ScheduleName = Literal[
     "kill-one", "kill-master", "pause-master", "split-2-3", "grow-5-to-6", "churn"

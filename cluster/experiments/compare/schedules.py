@@ -27,12 +27,12 @@ from msgspec.structs import replace
 from cluster.analysis.history import ClientOperation
 from cluster.config import MS, SECOND
 from cluster.experiments.compare.results import ScheduleMark, ScheduleName
-from cluster.faults import LastingFault
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.clients import KeyClients, KeyOperation, Nodes
 from cluster.sim.faults import Episode
 from cluster.sim.simulator import RandomStreams
+from cluster.values.faults import LastingFault
+from cluster.values.members import NodeId
 
 FOUNDERS: Final = ("n1", "n2", "n3", "n4", "n5")
 MASTER: Final = FOUNDERS[0]

@@ -46,15 +46,15 @@ from cluster.experiments.compare.schedules import (
 )
 from cluster.experiments.compare.summary import verdict
 from cluster.facts import Fact, RingChanged
-from cluster.membership.members import NOBODY, NodeId
 from cluster.messages import GetRequest
 from cluster.sim.cluster import NotReachedError, SimulatedCluster
 from cluster.sim.faults import EpisodeInjector
 from cluster.sim.network import LinkConditions
 from cluster.sim.simulator import RandomStreams, World
 from cluster.sim.workers import WorkerPool
-from cluster.snapshot import RingTable
 from cluster.store.ring import fixed_master
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.snapshot import RingTable
 
 Owners = dict[str, tuple[NodeId, ...]]
 """Owners of each partition, by partition number.

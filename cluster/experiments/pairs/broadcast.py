@@ -24,8 +24,8 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts import Fact, PulseReported
 from cluster.inputs import ListenCommand, PublishCommand, ScatterCommand
-from cluster.membership.members import NodeId
 from cluster.sim.simulator import Host
+from cluster.values.members import NodeId
 
 # --- pair 6: one broadcast to 300 subscribers on five nodes ---------------------------------------
 #

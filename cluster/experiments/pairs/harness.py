@@ -17,14 +17,14 @@ from cluster.config import DEMO, SECOND, Config, ObserveConfig
 from cluster.experiments.pairs.model import PairRun, Variant
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
-from cluster.rooms.behaviour import Keep
 from cluster.rooms.runner import RoomProcess
 from cluster.sim.cluster import CONCURRENT_REQUESTS, NotReachedError, SimulatedCluster, TimedAnswer
 from cluster.sim.room_clients import room_call
 from cluster.sim.simulator import FactWatcher, World
 from cluster.store.ring import partition_of
+from cluster.values.members import MemberState, NodeId
+from cluster.values.rooms import Keep
 
 NODES: Final = 5
 QUIET: Final = replace(DEMO, observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0))

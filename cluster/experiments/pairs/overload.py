@@ -23,11 +23,11 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts import Fact, FlowMeasured, PulseReported
 from cluster.inputs import FlowCommand
-from cluster.membership.members import NodeId
 from cluster.messages import PutRequest, Refusal
 from cluster.sim.cluster import TimedAnswer
-from cluster.streams.pipeline import FlowSpec, StageRow, StageSpec
-from cluster.streams.pipeline import Way as FlowWay
+from cluster.values.members import NodeId
+from cluster.values.pipelines import FlowSpec, StageRow, StageSpec
+from cluster.values.pipelines import Way as FlowWay
 
 OVERLOAD: Final = 5
 """Offered load as a multiple of the capacity."""

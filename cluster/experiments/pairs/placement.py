@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND, ArchitectureConfig
 from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, percent
-from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
 from cluster.store.ring import Ring, build_ring, partition_of
+from cluster.values.members import NodeId
 
 KEYS: Final = 10_000
 

@@ -22,9 +22,9 @@ from cluster.experiments.pairs.model import (
     in_seconds,
 )
 from cluster.facts import Fact, RoomMoved
-from cluster.membership.members import NodeId
-from cluster.rooms.behaviour import Keep
 from cluster.rooms.quiz import BEHAVIOURS, Quiz, QuizBehaviour, encode_quiz, merge_quizzes
+from cluster.values.members import NodeId
+from cluster.values.rooms import Keep
 
 # --- pair 13: a room runs on both sides of a network partition ------------------------------------
 #

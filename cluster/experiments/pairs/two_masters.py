@@ -40,9 +40,9 @@ from cluster.experiments.pairs.model import (
     in_seconds,
     percent,
 )
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.cluster import RESPONSE_TIMEOUT_US
+from cluster.values.members import NodeId
 
 BEFORE_US: Final = SECOND
 """Microseconds for which clients write before the network partition starts."""

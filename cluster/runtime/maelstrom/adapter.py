@@ -31,7 +31,6 @@ from cluster.inputs import (
     Request,
     TopicQuery,
 )
-from cluster.membership.members import NodeId
 from cluster.messages import (
     BroadcastItem,
     GetRequest,
@@ -51,8 +50,9 @@ from cluster.runtime.maelstrom.protocol import (
     decode,
     encode,
 )
-from cluster.store.crdt import CounterAdd, SetAdd, typed
-from cluster.store.versions import Versions
+from cluster.values.crdt import CounterAdd, SetAdd, typed
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
 from cluster.wire import MalformedMessageError
 from cluster.wire import decode as decode_packet
 from cluster.wire import encode as encode_packet

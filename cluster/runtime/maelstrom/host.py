@@ -40,12 +40,12 @@ from cluster.inputs import (
     TimerFired,
     TimerKey,
 )
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     Packet,
 )
 from cluster.node import Node
-from cluster.store.versions import Record, leaf_range, position
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import Record, leaf_range, position
 
 
 class MemoryRecords:

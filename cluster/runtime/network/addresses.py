@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final, Literal
 
 from cluster.errors import ClassifiedError
-from cluster.membership.members import Address
+from cluster.values.members import Address
 
 PORT_MAX: Final = 65_535
 _HOST: Final = re.compile(r"[A-Za-z0-9_:.-]{1,253}\Z")

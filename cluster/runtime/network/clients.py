@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final, Protocol
 from cluster.effects import Response
 from cluster.facts import DropReason
 from cluster.inputs import Requested, RequestId
-from cluster.membership.members import NodeId
 from cluster.messages import (
     ClientAnswer,
     ClientCall,
@@ -19,6 +18,7 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.runtime.network.stream import FramedStream
+from cluster.values.members import NodeId
 from cluster.wire import (
     MalformedMessageError,
     decode,

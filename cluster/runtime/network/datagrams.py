@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Protocol, cast
 
 from cluster.config import PACKET_BYTES_MAX
 from cluster.inputs import Received
-from cluster.membership.members import NOBODY, Address, NodeId
 from cluster.messages import (
     Packet,
     Ping,
@@ -23,6 +22,7 @@ from cluster.runtime.network.receivers import (
     PacketReceiver,
 )
 from cluster.runtime.network.sent_bytes import SentBytes
+from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import (
     DATAGRAM_MARK,
     MalformedMessageError,

@@ -8,12 +8,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from cluster.facts import DropReason
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
 from cluster.runtime.network.addresses import parse_address
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.peer_link import PeerLink
 from cluster.runtime.network.stream import FramedStream, FrameReader
+from cluster.values.members import Address, NodeId
 from cluster.wire import (
     MalformedMessageError,
     decode,

@@ -17,8 +17,8 @@ from typing import Any, Final, Literal, TypeVar
 
 from msgspec import Struct
 
-from cluster.faults import DELAY_MS_MAX, FaultKind
-from cluster.membership.members import Address, NodeId
+from cluster.values.faults import DELAY_MS_MAX, FaultKind
+from cluster.values.members import Address, NodeId
 
 Direction = Literal["both", "in", "out"]
 

@@ -23,7 +23,6 @@ from msgspec.structs import replace
 from cluster.config import CLIENT_FRAME_BYTES_MAX, SECOND
 from cluster.facts import DropReason
 from cluster.inputs import Received
-from cluster.membership.members import NOBODY, Address, NodeId
 from cluster.messages import (
     ClientCall,
     Hello,
@@ -46,6 +45,7 @@ from cluster.runtime.network.receivers import (
 from cluster.runtime.network.sent_bytes import SentBytes
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
+from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import (
     MalformedMessageError,
     decode,

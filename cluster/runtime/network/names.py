@@ -16,7 +16,6 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.inputs import NamesChanged
-from cluster.membership.members import Address
 from cluster.runtime.network.addresses import (
     BindError,
     format_address,
@@ -27,6 +26,7 @@ from cluster.runtime.network.addresses import (
     resolve_all,
     split_name,
 )
+from cluster.values.members import Address
 
 RESOLVE_INTERVAL_S: Final = 10.0
 """Seconds between DNS lookups."""

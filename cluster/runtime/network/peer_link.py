@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Final
 
-from cluster.membership.members import NOBODY, Address, NodeId
 from cluster.runtime.network.stream import FramedStream
+from cluster.values.members import NOBODY, Address, NodeId
 
 if TYPE_CHECKING:
     pass  # Importing it adds 30 ms to startup.

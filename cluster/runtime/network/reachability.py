@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.membership.members import Address, NodeId
-from cluster.snapshot import PathProblem, PathProblemKind
+from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import PathProblem, PathProblemKind
 
 TCP_FAILURES_MIN: Final = 3
 """Failed connections, each after a datagram from the peer, that show that TCP is blocked."""

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from cluster.config import CLIENT_FRAME_BYTES_MAX
 from cluster.facts import DropReason
-from cluster.membership.members import NOBODY
 from cluster.messages import (
     Packet,
 )
@@ -28,6 +27,7 @@ from cluster.runtime.network.tcp_socket import (
     endpoint,
     read_send_queue,
 )
+from cluster.values.members import NOBODY
 from cluster.wire import (
     GREETING,
     Deframer,

@@ -22,7 +22,6 @@ import msgspec
 from cluster.effects import Response
 from cluster.inputs import Requested, RequestId
 from cluster.rooms.execution import WorkerBehaviour, invalid_result
-from cluster.rooms.jobs import JobResult, RoomJob, WorkerNotice, WorkerReport, decode_result, failed
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.node_log import LOG
 from cluster.runtime.process import READY_WITHIN_S
@@ -30,6 +29,14 @@ from cluster.runtime.rooms.files import RoomFileError
 from cluster.runtime.rooms.worker import LoadRequest, LoadResponse
 from cluster.runtime.rooms.worker_process import WorkerError, WorkerProcess
 from cluster.undecodable import UNDECODABLE
+from cluster.values.room_jobs import (
+    JobResult,
+    RoomJob,
+    WorkerNotice,
+    WorkerReport,
+    decode_result,
+    failed,
+)
 
 if TYPE_CHECKING:
     from cluster.runtime.driver import Driver

@@ -24,7 +24,6 @@ import msgspec
 from msgspec import Struct
 
 from cluster.rooms.execution import execute
-from cluster.rooms.jobs import RoomJob, printable
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.runtime.rooms.files import (
     RoomFileError,
@@ -34,6 +33,7 @@ from cluster.runtime.rooms.files import (
     read_source,
 )
 from cluster.runtime.system import limit_resource
+from cluster.values.room_jobs import RoomJob, printable
 
 FRAME_HEADER: Final = struct.Struct("!I")
 MEMORY_BYTES_MAX: Final = 1 << 30

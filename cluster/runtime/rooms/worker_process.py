@@ -22,9 +22,9 @@ from typing import Final
 
 import cluster
 from cluster.errors import ClassifiedError
-from cluster.rooms.jobs import RESULT_BYTES_MAX, printable
 from cluster.runtime.node_log import LOG
 from cluster.runtime.rooms.worker import FRAME_HEADER
+from cluster.values.room_jobs import RESULT_BYTES_MAX, printable
 
 GUARD_CODE: Final = "import os; os.read(0, 1); os.killpg(0, 9)"
 GRACE_S: Final = 0.05

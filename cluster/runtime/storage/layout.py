@@ -17,9 +17,9 @@ from zlib import crc32
 import msgspec
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.store.versions import POSITION_BYTES, Record, position
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NodeId
+from cluster.values.versions import POSITION_BYTES, Record, position
 
 Table = dict[bytes, bytes | None]
 """Pending writes to one table, by database key. A value of None deletes the key."""

@@ -28,7 +28,6 @@ import lmdb
 
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
 from cluster.inputs import CorruptionKind
-from cluster.membership.members import NodeId
 from cluster.runtime import clock
 from cluster.runtime.storage.data_file import classify_lmdb_error, open_environment
 from cluster.runtime.storage.datadir import (
@@ -53,7 +52,8 @@ from cluster.runtime.storage.layout import (
     record_key,
     strip_checksum,
 )
-from cluster.store.versions import EMPTY, Record, leaf_range
+from cluster.values.members import NodeId
+from cluster.values.versions import EMPTY, Record, leaf_range
 
 CACHE_RECORDS_MAX: Final = 16_384
 """Maximum number of records in the cache. The cache is cleared when it is full."""

@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.faults import (
+from cluster.values.faults import (
     DELAY_MS_MAX,
     LOST_PERCENT_MAX,
     NOTHING,

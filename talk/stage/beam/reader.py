@@ -7,9 +7,9 @@ from typing import Final, Literal
 from msgspec.structs import replace
 
 from cluster.facts import Fact, Payload, ProcessObserved, RoomCounted, RoomExited, RoomStarted
-from cluster.membership.members import UNKNOWN_ADDRESS, NodeId
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import EngineInfo
+from cluster.values.members import UNKNOWN_ADDRESS, NodeId
+from cluster.values.rooms import Token
+from cluster.values.snapshot import EngineInfo
 from talk.pictures.beam import BeamResult, DownNotice
 from tui.engines.erlang.mesh import ConnectedNodes, ErlangMesh
 from tui.engines.poll import LoggedFact, Poll, PolledNode

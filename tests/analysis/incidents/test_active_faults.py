@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.facts import Fact, FaultInjected
-from cluster.faults import FaultKind
+from cluster.values.faults import FaultKind
 from tests.tui.story import N4, START
 from tui.view.model import LAB
 

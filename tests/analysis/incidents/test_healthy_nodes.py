@@ -8,10 +8,10 @@ import pytest
 
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.config import MS, SECOND
-from cluster.faults import FaultOrder
-from cluster.membership.members import NodeId
 from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession
 from cluster.sim.simulator import START
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
 
 HURTING: tuple[FaultOrder, ...] = ("isolate", "isolate", "partition", "pause", "kill")
 MENDING: tuple[FaultOrder, ...] = ("undo", "undo", "heal", "resume", "start")

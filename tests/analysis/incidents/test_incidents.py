@@ -23,7 +23,7 @@ from cluster.facts import (
     PulseReported,
     SnapshotTaken,
 )
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.values.members import Address, MemberState, NodeId
 from tests.message_data import extract_data
 from tests.tui.story import (
     ALIVE,

@@ -9,7 +9,8 @@ import pytest
 
 import masterless
 from cluster.config import DEMO
-from cluster.streams.pipeline import FlowSpec, invalid_reason
+from cluster.streams.pipeline import invalid_reason
+from cluster.values.pipelines import FlowSpec
 from tests.cli.scenarios import called, quiz, stage_reply
 from tui.cli.commands.flow import pipeline_request
 from tui.cli.text.flow import PipelineWatch, merge_flows, queued_items, stalled_pipelines

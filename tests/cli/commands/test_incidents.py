@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from cluster.analysis.incidents.model import STAGES
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.cli.scenarios import FIVE, incidents_at
 from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story
 from tui.cli.cluster_queries import NodeRecords

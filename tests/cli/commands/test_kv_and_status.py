@@ -15,7 +15,7 @@ from msgspec.structs import replace
 import masterless
 from cluster.api import http_client
 from cluster.api.routes_kv import parse_update
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import http_requests

@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 
 from cluster.api.http_client import HttpApiClient
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tests.cli.test_cluster import nodes, run, run_json
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]

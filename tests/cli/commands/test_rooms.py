@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
-from cluster.membership.members import NodeId
-from cluster.rooms.behaviour import ROOM_NAME_PATTERN, Token
-from cluster.snapshot import RoomRow, RoomState
+from cluster.values.members import NodeId
+from cluster.values.rooms import ROOM_NAME_PATTERN, Token
+from cluster.values.snapshot import RoomRow, RoomState
 from tests.cli.scenarios import N1, N2, N10, judged, missing, place
 from tests.cli.test_invocation import run
 from tui.cli.argument_types import ROOM_NAME
@@ -241,8 +241,9 @@ def test_command_and_protocol_accept_the_same_room_names() -> None:
 
 @pytest.mark.wording
 def test_help_examples_are_valid_quiz_messages() -> None:
-    from cluster.rooms.behaviour import CallbackContext, UnknownMessageError
+    from cluster.rooms.behaviour import UnknownMessageError
     from cluster.rooms.quiz import CrashAskedError, QuizBehaviour
+    from cluster.values.rooms import CallbackContext
 
     quiz = QuizBehaviour()
     at = CallbackContext(0, "friday", "1.n1.a")

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from cluster.inputs import DrainCommand, ForgetCommand, TransferCommand
-from cluster.membership.members import MemberState, NodeId
 from cluster.store.ring import PlanError
+from cluster.values.members import MemberState, NodeId
 from tests.cli.scenarios import view_of
 from tests.store.test_transfers import loaded, running, slow
 from tests.world import World

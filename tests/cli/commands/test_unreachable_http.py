@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, REFUSES
 from cluster.facts import Fact, SnapshotTaken
-from cluster.membership.members import Address, Claim, MemberState, NodeId
 from cluster.runtime.clock import now
-from cluster.snapshot import KnownMember
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.snapshot import KnownMember
 from tests.tui.story import DEAD, QUIET, table, view_at
 from tui.cli import cluster_queries
 from tui.cli.cluster_queries import fetch_cluster_view

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.observed import SystemTraits
-from cluster.snapshot import HintCount
+from cluster.values.findings import Finding
+from cluster.values.observed import SystemTraits
+from cluster.values.snapshot import HintCount
 from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines

@@ -18,8 +18,8 @@ from cluster.experiments.compare.schedules import (
     planned_requests,
     with_master,
 )
-from cluster.membership.members import NOBODY, NodeId
 from cluster.sim.simulator import RandomStreams
+from cluster.values.members import NOBODY, NodeId
 
 
 @pytest.mark.parametrize("name", SCHEDULES)

@@ -10,8 +10,8 @@ import pytest
 
 from cluster.api.http_client import HttpApiClient
 from cluster.config import SECOND
-from cluster.membership.members import Address
-from cluster.streams.pipeline import Way
+from cluster.values.members import Address
+from cluster.values.pipelines import Way
 from tests.real.stage import Stage
 from tui.view.model import FlowStage
 

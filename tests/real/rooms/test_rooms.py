@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.real.rooms.players import Players
 from tests.real.stage import Stage, stage
 

@@ -14,7 +14,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.facts import Fact, PulseReported, TopicDelivered
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFacts
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tests.runtime.soon import soon
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]

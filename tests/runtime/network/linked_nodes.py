@@ -10,13 +10,13 @@ from random import Random
 from cluster.encryption import Keyring
 from cluster.facts import DropReason
 from cluster.inputs import Received
-from cluster.membership.members import Address, NodeId
 from cluster.messages import Compound, Hello, Message, Packet, Ping
 from cluster.runtime.network import addresses
 from cluster.runtime.network.datagrams import Datagrams
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.links import LossReason, PeerLinks
 from cluster.runtime.network.stream import FramedStream, FrameReader
+from cluster.values.members import Address, NodeId
 
 
 def ping(sender: NodeId, number: int, *, cluster: str = "test") -> Packet:

@@ -18,10 +18,10 @@ import pytest
 from cluster.api.client import PeerClient
 from cluster.encryption import Keyring
 from cluster.inputs import Requested, RequestId
-from cluster.membership.members import NOBODY, Address, NodeId
 from cluster.messages import ClientCall, GetRequest, Hello, Packet, Refusal
 from cluster.runtime.network import addresses
 from cluster.runtime.network.clients import AnswerReceiver, ClientConnection
+from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import encode_frame
 from tests.runtime.broken_connections import (
     BREAKS,

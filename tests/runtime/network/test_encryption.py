@@ -29,9 +29,9 @@ from cluster.encryption import (
     SocketAddress,
 )
 from cluster.facts import DropReason
-from cluster.membership.members import NOBODY, NodeId
 from cluster.messages import PushPull, Refusal
 from cluster.runtime.network.stream import FramedStream
+from cluster.values.members import NOBODY, NodeId
 from cluster.wire import SealError
 from tests.runtime.failures import raises_kind
 from tests.runtime.network.linked_nodes import exchanges, ping

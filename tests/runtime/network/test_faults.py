@@ -8,8 +8,8 @@ from time import monotonic
 
 import pytest
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime.network.faults import Direction, FaultError, TransportFault, TransportFaults
+from cluster.values.members import Address, NodeId
 from tests.runtime.network.linked_nodes import exchanges
 from tests.runtime.soon import soon
 

@@ -7,7 +7,6 @@ import socket
 
 import pytest
 
-from cluster.membership.members import Address, NodeId
 from cluster.messages import (
     KINDS,
     ClientCall,
@@ -23,7 +22,8 @@ from cluster.messages import (
 from cluster.runtime.network import addresses
 from cluster.runtime.network.faults import TransportFault
 from cluster.runtime.network.stream import FramedStream
-from cluster.store.versions import EMPTY
+from cluster.values.members import Address, NodeId
+from cluster.values.versions import EMPTY
 from cluster.wire import LENGTH_BYTES, encode_frame
 from tests.runtime.failures import raises_kind
 from tests.runtime.network.linked_nodes import exchanges, ping, raw

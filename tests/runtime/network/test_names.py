@@ -8,10 +8,10 @@ from threading import Event, Timer
 import pytest
 
 from cluster.inputs import NamesChanged
-from cluster.membership.members import Address
 from cluster.runtime.network import names
 from cluster.runtime.network.addresses import BindError, format_address
 from cluster.runtime.network.names import advertised_names, follow_names, resolve_own_addresses
+from cluster.values.members import Address
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
-from cluster.membership.members import Address, NodeId
 from cluster.runtime.network.dialler import DIAL_TIMEOUT_S
 from cluster.runtime.network.links import CHECK_AGAIN_US, DIAL_AGAIN_US
 from cluster.runtime.network.reachability import Reachability
 from cluster.runtime.network.tcp_socket import KEEPALIVE
+from cluster.values.members import Address, NodeId
 
 PEER, ADDRESS = NodeId("n2"), Address("127.0.0.1:7400")
 

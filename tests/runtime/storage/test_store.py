@@ -16,12 +16,12 @@ import lmdb
 import pytest
 
 from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, PutMeta, PutRecord
-from cluster.membership.members import NodeId
 from cluster.runtime import clock
 from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
 from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.store import Batch, Later, Store
-from cluster.store.versions import Record, Sibling, Versions, position
+from cluster.values.members import NodeId
+from cluster.values.versions import Record, Sibling, Versions, position
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 

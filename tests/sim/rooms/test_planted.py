@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
-from cluster.rooms.behaviour import Token
 from cluster.rooms.claims import RoomClaims
 from cluster.rooms.quiz import Quiz, QuizBehaviour, encode_quiz
 from cluster.rooms.router import RoomRouter, RoomService
 from cluster.rooms.runner import RoomProcess, RoomRunner
 from cluster.sim.options import FaultsName, draw_options
 from cluster.sim.trial import run_trial
+from cluster.values.rooms import Token
 
 ROOMS = 12
 SEEDS = range(1, 9)

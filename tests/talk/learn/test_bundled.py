@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.deck.model import line_text
 from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
 from talk.learn.card import paginate

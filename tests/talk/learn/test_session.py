@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.session import LessonSession
 from tests.talk.learn.support import short_lesson

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import FaultInjected, WorkloadCounted
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.pictures.answers import paint_answers, paint_kills
 from talk.pictures.nodes import chart_maximum, paint_nodes
 from talk.pictures.panels import paint_cluster, paint_membership, paint_recovery

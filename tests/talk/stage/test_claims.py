@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from cluster.config import MS, SECOND
 from cluster.experiments.pairs.model import PairClaim, PairRecord
 from cluster.facts import Fact, HintStored, Payload, RoomExited, WorkloadCounted
-from cluster.membership.members import NodeId
-from cluster.rooms.behaviour import Token
+from cluster.values.members import NodeId
+from cluster.values.rooms import Token
 from talk.deck.model import ALL, DeckClaim, Predicate, Relation, Slide, When
 from talk.stage.claims import (
     ClaimResult,

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, RoomCounted, StallNoticed, TermRefused
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from talk.deck.model import ALL
 from talk.stage.evidence import UNKNOWN, Evidence, FactsSince
 from talk.stage.measures import MEASURES

@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from cluster.faults import FAULTS
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import NodeId
+from cluster.values.faults import FAULTS
+from cluster.values.members import NodeId
 from tests.tui.headless import (
     COLOUR,
     FakeHands,

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 from textual.events import Paste
 
-from cluster.membership.members import NodeId
-from cluster.store.versions import CopyShown
+from cluster.values.members import NodeId
+from cluster.values.versions import CopyShown
 from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
 from tests.tui.story import DEAD, N4, QUIET, scene_at, view_at
 from tui.dashboard import key_inspector

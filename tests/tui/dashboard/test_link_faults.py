@@ -12,9 +12,9 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from cluster.faults import ORDERS
 from cluster.lab.lab_facts import LabError
-from cluster.membership.members import Address, NodeId
+from cluster.values.faults import ORDERS
+from cluster.values.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
 from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaults
 from tui.view.model import ClusterView

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.bench.screens.cluster_facts import simulate
 from tui.dashboard.pacing import only_figures_changed
 from tui.fold.fold import fold

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 from rich.cells import cell_len
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.draw.every_screen import SCREENS, SIZES, paint, scenes
 from tui.draw.frame import Frame
 from tui.draw.panel import fit

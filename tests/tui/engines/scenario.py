@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.cli.text.status_report import Status
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError

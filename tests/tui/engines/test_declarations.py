@@ -12,10 +12,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.observed import SystemTraits
-from cluster.snapshot import EngineInfo, RingTable
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import SystemTraits
+from cluster.values.snapshot import EngineInfo, RingTable
 from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster, even_layout
 from tui.engines.registry import ENGINES
 from tui.screens.panels.stages import stage_titles

@@ -11,7 +11,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from cluster.client.tls import client_context
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.errors import PollError, SystemTerms
 from tui.engines.http import ForbiddenRequestError, HttpClient
 

@@ -13,9 +13,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from cluster.membership.members import Address, MemberState, NodeId
 from cluster.runtime import clock
-from cluster.snapshot import EngineInfo
+from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.snapshot import EngineInfo
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError, SystemTerms
 from tui.engines.poll import Poll, PolledNode, PolledState

@@ -9,7 +9,7 @@ from time import monotonic, time_ns
 
 from cluster.analysis.incidents.model import Incident
 from cluster.facts import Fact
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.cli.text.status_report import status
 from tui.fold.fold import fold
 from tui.sources.polled import ForeignSource

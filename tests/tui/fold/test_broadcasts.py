@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.facts import Fact, Payload, PulseReported, TopicDelivered, TopicPublished
-from cluster.membership.members import NodeId
-from cluster.snapshot import OperationRates, TopicCounts
+from cluster.values.members import NodeId
+from cluster.values.snapshot import OperationRates, TopicCounts
 from tests.tui.story import START
 from tui.fold.fold import fold
 from tui.view.model import BROADCASTS_MAX, TOPICS_SEEN_MAX, ClusterView

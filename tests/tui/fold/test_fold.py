@@ -25,7 +25,7 @@ from cluster.facts import (
     SuspicionRaised,
     WindowClosed,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.every_fact import CLAIM, EVERY
 from tests.tui.story import (
     BACK,

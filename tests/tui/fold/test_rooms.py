@@ -26,8 +26,8 @@ from cluster.facts import (
     RoomMoveFailed,
     RoomStarted,
 )
-from cluster.membership.members import Address, NodeId
-from cluster.rooms.behaviour import NO_TOKEN, Token
+from cluster.values.members import Address, NodeId
+from cluster.values.rooms import NO_TOKEN, Token
 from tests.tui.fold.test_fold import UNSHRUNK, shuffled
 from tests.tui.narrator import MS, N4, SECOND, START
 from tests.tui.rooms_story import (

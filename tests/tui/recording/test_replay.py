@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from textual.pilot import Pilot
 
 from cluster.facts import ProcessObserved
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tests.tui.headless import (
     COLOUR,
     see,

@@ -6,8 +6,8 @@ from functools import cache
 
 from msgspec.structs import replace
 
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import FollowedMaster, RingTable
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import FollowedMaster, RingTable
 from tests.tui.narrator import names, table
 from tests.tui.sources.failover import TELLING
 from tests.tui.story import QUIET, view_at

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.analysis.incidents.model import Incident
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import EngineInfo, FollowedMaster, RingTable
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold

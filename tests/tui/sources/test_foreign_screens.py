@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import Fact, PulseReported
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_golden_body
 from tests.tui.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.story import START

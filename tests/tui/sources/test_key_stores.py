@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from cluster.effects import Response
 from cluster.facts import Fact, OperationStarted, WatchSampled
 from cluster.inputs import Request
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.interactive import WORKLOAD_START_US, Setup
 from cluster.sim.manual_requests import RequestResult
-from cluster.store.versions import Sibling, Versions
+from cluster.values.members import NodeId
+from cluster.values.versions import Sibling, Versions
 from tests.api.fake_node import FakeNode, window
 from tui.fold.fold import fold
 from tui.sources.http_keys import HttpKeyStore

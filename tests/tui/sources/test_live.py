@@ -26,8 +26,8 @@ from cluster.facts import (
     WindowClosed,
     WindowTried,
 )
-from cluster.membership.members import Address, Claim, MemberState, NodeId
-from cluster.snapshot import KnownMember, OperationRates
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.snapshot import KnownMember, OperationRates
 from tests.tui.story import table
 from tui.compat.sources import take_cluster_snapshot
 from tui.sources import live

@@ -6,9 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import PulseReported, RingsObserved, TrafficObserved
-from cluster.membership.members import NodeId
-from cluster.observed import NOT_REPORTED, GroupView, NamedProcess, PeerTraffic, RecoveryStage
-from cluster.snapshot import HintCount
+from cluster.values.members import NodeId
+from cluster.values.observed import (
+    NOT_REPORTED,
+    GroupView,
+    NamedProcess,
+    PeerTraffic,
+    RecoveryStage,
+)
+from cluster.values.snapshot import HintCount
 from tests.tui.observed_cluster import (
     NAMES,
     STEP_US,

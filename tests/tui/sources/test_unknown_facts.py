@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.facts import KIND_MAX, Fact, KindUnknown, NodeStopped, Payload, read_fact, read_facts
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.every_fact import EVERY
 from tests.tui.story import QUIET, scene_at, view_at
 from tui.fold.fold import fold

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
 from cluster.sim.interactive import Setup
+from cluster.values.members import MemberState, NodeId
 from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1
 from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, Parting, agreed

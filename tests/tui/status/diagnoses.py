@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.view.format import StatusLine
 
 

@@ -19,8 +19,8 @@ from cluster.facts import (
     TermEnded,
     WritesDiscarded,
 )
-from cluster.membership.members import Address, NodeId
-from cluster.snapshot import FollowedMaster
+from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import FollowedMaster
 from tests.tui.narrator import ALIVE, DEAD_STATE, MS, SECOND, START, SUSPECT, Teller
 from tests.tui.story import KILLED, cut_apart
 from tui.view.model import LAB

@@ -20,9 +20,9 @@ from cluster.facts import (
     WatchSampled,
     WorkloadCounted,
 )
-from cluster.membership.members import MemberState, NodeId
-from cluster.rooms.behaviour import Token
-from cluster.snapshot import DrainRow, RecentOperations, RingTable
+from cluster.values.members import MemberState, NodeId
+from cluster.values.rooms import Token
+from cluster.values.snapshot import DrainRow, RecentOperations, RingTable
 from tests.tui import rooms_story
 from tests.tui.rooms_story import CALM, settled
 from tests.tui.status import mastered

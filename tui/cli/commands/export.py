@@ -106,7 +106,7 @@ def columns_and_rows(text: str) -> tuple[int, int]:
 def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     from time import localtime
 
-    from cluster.membership.members import NodeId
+    from cluster.values.members import NodeId
     from tui.cli.progress import ProgressBar
     from tui.export.files import (
         EXPORT_EXTENSIONS,

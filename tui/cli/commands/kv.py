@@ -20,7 +20,7 @@ from tui.cli.text.kv import KvResponse, kv_json, kv_notes, kv_value
 
 if TYPE_CHECKING:
     from cluster.client.results import KeyResult
-    from cluster.store.crdt import ChangeArgument
+    from cluster.values.crdt import ChangeArgument
 
 UPDATE_EPILOG: Final = """\
 An argument that looks like an integer is stored as a number, and any other argument is stored as a string.
@@ -74,7 +74,7 @@ def add(commands: Commands) -> None:
 
 
 def _add_change(parser: argparse.ArgumentParser) -> None:
-    from cluster.store.crdt import FIELD_TYPES, TYPES
+    from cluster.values.crdt import FIELD_TYPES, TYPES
 
     parser.epilog = UPDATE_EPILOG
     parser.add_argument("--type", choices=tuple(TYPES), required=True, help="CRDT type of the key")
@@ -116,7 +116,7 @@ def update_body(args: argparse.Namespace) -> bytes:
     """Build the JSON body of a CRDT update. Raises `CommandError` if the options don't match the
     type.
     """
-    from cluster.store.crdt import TYPES
+    from cluster.values.crdt import TYPES
 
     if TYPES[args.type].takes != "field":
         if args.field is not None or args.field_type is not None:

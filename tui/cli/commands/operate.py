@@ -36,7 +36,7 @@ LINK_FAULT_HELP = {
 
 
 def add_fault(commands: Commands) -> None:
-    from cluster.faults import supported_faults
+    from cluster.values.faults import supported_faults
 
     command = commands.add(
         "fault", None, "Inject network faults into nodes that run with --allow-faults"
@@ -257,8 +257,8 @@ def plan(args: argparse.Namespace) -> int:
     """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
     would leave more partitions under-replicated.
     """
-    from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
+    from cluster.values.members import NodeId
     from tui.cli.text.layout import to_json
     from tui.cli.text.partitions import plan_document, plan_for, plan_text
 
@@ -286,8 +286,8 @@ def drain(args: argparse.Namespace) -> int:
 
 def forget(args: argparse.Namespace) -> int:
     """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
-    from cluster.membership.members import NodeId
     from cluster.store.ring import PlanError
+    from cluster.values.members import NodeId
     from tui.cli.text.layout import to_json
     from tui.cli.text.partitions import forget_preview, forget_preview_text
 

@@ -115,10 +115,10 @@ def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFau
     """Parse a fault command with the syntax of the dashboard's command line. Raises `CommandError`
     if the command is not a valid fault.
     """
-    from cluster.faults import ORDERS
-    from cluster.membership.members import NodeId
     from cluster.sim.faults import node_names
     from cluster.sim.interactive import ManualFault as Fault
+    from cluster.values.faults import ORDERS
+    from cluster.values.members import NodeId
     from tui.commands import InjectFault, InvalidCommandError, PressKey, parse_command
     from tui.view.model import ClusterView, NodeView
 

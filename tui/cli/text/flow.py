@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.sparkline import spark
 from tui.status.text.event_log import WAYS
 from tui.view.format import counted, duration, joined

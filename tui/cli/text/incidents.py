@@ -18,7 +18,7 @@ from msgspec import Struct
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.analysis.incidents.model import Incident, IncidentStage, MilestoneName, StageName
 from cluster.facts import FactId, SnapshotTaken
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.cli.cluster_queries import NodeRecords
 from tui.cli.text.layout import clock, table
 from tui.fold.fold import fold

@@ -10,8 +10,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId, natural_order
-from cluster.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
+from cluster.values.members import NodeId, natural_order
+from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 from tui.status.state.observed import (
     NOT_INSPECTED,
     agreement_text,

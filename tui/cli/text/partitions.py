@@ -11,9 +11,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.config import RingConfig
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import DrainRow, TransferRow
 from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import table
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring

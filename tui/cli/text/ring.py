@@ -7,8 +7,8 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from cluster.membership.members import NodeId
-from cluster.observed import ObservedRing
+from cluster.values.members import NodeId
+from cluster.values.observed import ObservedRing
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.layout import table
 from tui.cli.text.observed_report import (

@@ -15,9 +15,9 @@ from msgspec import Struct
 
 from cluster.api.routes_rooms import RoomShown, RoomsShown, TokenShown
 from cluster.input_limits import parse_json
-from cluster.membership.members import NodeId
-from cluster.rooms.jobs import printable
 from cluster.undecodable import UNDECODABLE
+from cluster.values.members import NodeId
+from cluster.values.room_jobs import printable
 from tui.cli.text.layout import table
 from tui.view.format import counted, joined
 

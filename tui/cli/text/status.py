@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.cli.text.layout import clock, fitted_table, wrapped
 from tui.cli.text.observed_report import (
     backlog_lines,

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
 from cluster.api.http_client import HANGS
-from cluster.findings import Finding, Severity
-from cluster.membership.members import NodeId
-from cluster.snapshot import ProcessRow, RunningApplication
+from cluster.values.findings import Finding, Severity
+from cluster.values.members import NodeId
+from cluster.values.snapshot import ProcessRow, RunningApplication
 from tui.cli.errors import CommandError
 from tui.cli.text.observed_report import (
     GroupStatus,

@@ -18,10 +18,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import Address, MemberState, NodeId
-from cluster.observed import PeerTraffic, RingLayout, SystemTraits
 from cluster.runtime import clock
-from cluster.snapshot import EngineInfo, HintCount
+from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.observed import PeerTraffic, RingLayout, SystemTraits
+from cluster.values.snapshot import EngineInfo, HintCount
 from tui.engines.addresses import parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
 from tui.engines.cassandra.replies import STOPPED
 from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent, subject

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
+from cluster.values.members import Address, NodeId
 from tui.engines.cassandra.connection import (
     INVALID_QUERY,
     UNAUTHORIZED,

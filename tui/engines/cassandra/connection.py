@@ -18,7 +18,7 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.errors import PollError
 from tui.engines.registry import EngineError
 

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.observed import SkippedCheck
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
 from tui.engines.cassandra.replies import micros

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tui.engines.cassandra.replies import STOPPED, GossipRow, HintRow, NodeReport, Verdict
 from tui.engines.errors import PollError
 

@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout, RingTerms
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.checks import quorum_of
 from tui.view.murmur3 import HIGHEST_TOKEN, LOWEST_TOKEN
 from tui.view.ring_ranges import build_layout, owners_of, range_lengths, ring_size

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.observed import RecoveryStage
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import RecoveryStage
 from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
 from tui.engines.cassandra.health import past_hint_window
 from tui.engines.cassandra.replies import REPAIR, micros

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.json import decode
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tui.engines.cassandra.placement import Factors, TokenOwner
 
 Row = TypeVar("Row")

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId, natural_order
-from cluster.observed import RingLayout
+from cluster.values.members import NodeId, natural_order
+from cluster.values.observed import RingLayout
 from tui.engines.cassandra.placement import Factors, place
 from tui.engines.cassandra.replies import JOINING, GossipRow, NodeReport, StreamRow
 from tui.engines.errors import PollError

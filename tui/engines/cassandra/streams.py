@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import NodeId
 from tui.engines.cassandra.replies import (
     BOOTSTRAP,
     DECOMMISSION,

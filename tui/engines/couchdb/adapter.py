@@ -17,11 +17,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import Address, MemberState, NodeId, natural_order
-from cluster.observed import PeerTraffic, SkippedCheck, SystemTraits
 from cluster.runtime import clock
-from cluster.snapshot import EngineInfo
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import Address, MemberState, NodeId, natural_order
+from cluster.values.observed import PeerTraffic, SkippedCheck, SystemTraits
+from cluster.values.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.checks import check_unknown_addresses, check_versions

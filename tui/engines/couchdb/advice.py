@@ -16,8 +16,8 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.couchdb.availability import Level, find_shortage
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.phrases import name_or_count, ordered

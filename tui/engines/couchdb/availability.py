@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from cluster.findings import AlarmCode, Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import AlarmCode, Finding
+from cluster.values.members import NodeId
 from tui.engines.couchdb.cluster_state import Absence, ClusterState
 from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count, ordered, with_predicate
 from tui.engines.couchdb.replies import NodeReply

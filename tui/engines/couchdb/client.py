@@ -13,8 +13,8 @@ from urllib.parse import quote
 
 from msgspec.json import decode
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
+from cluster.values.members import Address, NodeId
 from tui.engines.couchdb.copies import CopyState, Shard
 from tui.engines.couchdb.replies import (
     Changes,

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import Literal
 
-from cluster.membership.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_order
 from tui.engines.couchdb.replies import MAINTENANCE, NodeReply
 from tui.engines.couchdb.shard_maps import (
     ShardMaps,

@@ -20,7 +20,7 @@ from collections.abc import Collection, Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.couchdb.shard_maps import ShardMaps
 
 FIRST_ROUND_RANGES: Final = 128

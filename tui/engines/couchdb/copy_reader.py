@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
+from cluster.values.members import Address, NodeId
 from tui.engines.couchdb.client import read_checkpoints, read_copy
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import CopyState, CopyTracker, Shard

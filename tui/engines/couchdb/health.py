@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.checks import SETTLE_US
 from tui.engines.couchdb.availability import Level, check_availability, find_shortage
 from tui.engines.couchdb.cluster_state import ClusterState

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
-from cluster.membership.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_order
 from tui.engines.couchdb.shard_maps import display_order
 from tui.view.format import counted, joined
 

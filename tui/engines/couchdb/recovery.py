@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
-from cluster.observed import RecoveryStage, StageState
+from cluster.values.members import NodeId
+from cluster.values.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import CopyTracker
 from tui.engines.couchdb.phrases import first_databases, ordered

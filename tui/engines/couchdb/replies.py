@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Raw, Struct
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tui.engines.couchdb.shard_maps import ShardMaps
 
 MAINTENANCE: Final = "maintenance_mode"

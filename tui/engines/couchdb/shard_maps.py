@@ -15,8 +15,8 @@ from typing import Final
 from msgspec import Raw, Struct, field
 from msgspec.json import decode
 
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout, RingTerms
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.checks import quorum_of
 from tui.view.ring_ranges import build_layout
 

@@ -15,8 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.health.checker import READY_US, starting_application_finding
 from tui.engines.erlang.readers.stopped_applications import pairs

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.node_details import has_workload

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Set
 from itertools import permutations
 from math import ceil
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.mesh import ConnectedNodes

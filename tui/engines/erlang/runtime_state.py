@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 Resource = Literal["atoms", "processes", "ports", "files"]
 

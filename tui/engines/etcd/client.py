@@ -18,9 +18,9 @@ from typing import Final, Literal
 
 from msgspec.json import encode
 
-from cluster.membership.members import Address
 from cluster.runtime import clock
-from cluster.snapshot import RingTable
+from cluster.values.members import Address
+from cluster.values.snapshot import RingTable
 from tui.engines.errors import PollError, PollErrorKind, SystemTerms
 from tui.engines.etcd.disk import DiskLatency
 from tui.engines.etcd.probes import PROBE_TIMEOUT_S, fetch_members, speaks_http2

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.etcd.replies import Member, parse_peer_members
 
 PROBE_TIMEOUT_S: Final = 1.0

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Final, Literal
 
 from cluster.input_limits import InputLimitError
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tui.engines.errors import PollError, PollErrorKind, describe_os_error, kind_of_errno
 from tui.engines.redis.connection import ErrorReply
 from tui.engines.redis.replies import number

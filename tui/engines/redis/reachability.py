@@ -10,8 +10,8 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.checks import unreachable_members_finding
 from tui.engines.errors import PollError
 from tui.engines.poller import Endpoint

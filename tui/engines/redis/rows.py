@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from cluster.membership.members import NOBODY, MemberState, NodeId
-from cluster.snapshot import FollowedMaster, RingTable
+from cluster.values.members import NOBODY, MemberState, NodeId
+from cluster.values.snapshot import FollowedMaster, RingTable
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.health.replicas import is_link_down

@@ -14,8 +14,8 @@ from typing import Final
 from msgspec.msgpack import encode
 from msgspec.structs import replace
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
+from cluster.values.members import Address, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError, PollErrorKind, describe_os_error
 from tui.engines.poll import LoggedFact, PolledNode
 from tui.engines.serf.replies import (

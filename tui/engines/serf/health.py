@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import NOBODY, Address, MemberState, NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError
 from tui.engines.findings import connected_components
 from tui.engines.poll import PolledNode, PolledState

@@ -20,7 +20,7 @@ from typing import Any, Final, TypeVar, cast
 from msgspec import Struct, ValidationError, convert
 
 from cluster.facts import ProbeMissed, SuspicionConfirmed, SuspicionRaised, SuspicionRefuted
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.poll import LoggedFact, PolledNode, PolledState
 
 DIMENSIONS_MAX: Final = 32

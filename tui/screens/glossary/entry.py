@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from cluster.snapshot import ReportedFigure
+from cluster.values.snapshot import ReportedFigure
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.status.state.coverage import common_ring

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.screens.glossary.entry import Words
 from tui.status.details.node_detail import NOW_US, node_sentence, trend

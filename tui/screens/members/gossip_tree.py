@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
 from tui.draw.sparkline import spark

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ink_at, ink_index
 from tui.draw.panel import Box, first_fitting, paint_chip
 from tui.scene import Scene

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.membership.members import MemberState
+from cluster.values.members import MemberState
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene

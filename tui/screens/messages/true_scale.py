@@ -28,7 +28,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.draw.axis import CutTimeAxis, StepAxis, cut_time_axis
 from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
 from tui.glyphs import SETS

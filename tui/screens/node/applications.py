@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.snapshot import RunningApplication, SupervisedProcess
+from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.draw.frame import APPLICATION, Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS

@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from cluster.config import MembershipConfig
 from cluster.facts import SuspicionEvidence
-from cluster.membership.members import MemberState
 from cluster.membership.suspicion import suspicion_timeout_us
+from cluster.values.members import MemberState
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene

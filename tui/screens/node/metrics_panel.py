@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from cluster.snapshot import ReportedFigure
+from cluster.values.snapshot import ReportedFigure
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.draw.sparkline import paint_spark, spark

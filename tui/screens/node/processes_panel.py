@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.snapshot import ProcessRow
+from cluster.values.snapshot import ProcessRow
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.screens.chrome.painter import fit

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.membership.members import UNKNOWN_ADDRESS, NodeId
+from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observed import GroupOpinion, ObservedGroup
+from cluster.values.observed import GroupOpinion, ObservedGroup
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS

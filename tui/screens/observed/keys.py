@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observed import ObservedRing
+from cluster.values.observed import ObservedRing
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
-from cluster.membership.members import NodeId
-from cluster.observed import ObservedRing, RingLayout
+from cluster.values.members import NodeId
+from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.cluster_drawing import KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import NodeBox, Tag

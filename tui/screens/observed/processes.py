@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from cluster.membership.members import natural_order
-from cluster.observed import NamedProcess
+from cluster.values.members import natural_order
+from cluster.values.observed import NamedProcess
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS

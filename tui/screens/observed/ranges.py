@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from cluster.observed import NodeRecovery, ProcessMove, RecoveryStage, StageState
+from cluster.values.observed import NodeRecovery, ProcessMove, RecoveryStage, StageState
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.membership.members import NodeId, natural_order
-from cluster.observed import ObservedRing, RingLayout
+from cluster.values.members import NodeId, natural_order
+from cluster.values.observed import ObservedRing, RingLayout
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.membership.members import NodeId, natural_order
-from cluster.observed import LinkTraffic
+from cluster.values.members import NodeId, natural_order
+from cluster.values.observed import LinkTraffic
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.draw.frame import Frame, HitTarget, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS

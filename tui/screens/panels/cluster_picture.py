@@ -10,8 +10,8 @@ from functools import lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import RingTable
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import HINT_MARK, KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import NodeBox, Tag

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_of
 from tui.status.stories.story import Story

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, Config
-from cluster.membership.members import MemberState, NodeId, natural_order
+from cluster.values.members import MemberState, NodeId, natural_order
 from tui.scene import Scene
 from tui.status.health.findings import assess
 from tui.status.state.agreement import Agreement, agreement, is_live

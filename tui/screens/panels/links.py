@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.findings import Finding, FindingCode
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding, FindingCode
+from cluster.values.members import NodeId
 from tui.draw.frame import Jump
 from tui.keys import SCREENS
 from tui.names import ScreenName

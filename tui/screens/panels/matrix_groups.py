@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
 from tui.glyphs import SETS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from string import ascii_letters
 from typing import Final, NamedTuple
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS

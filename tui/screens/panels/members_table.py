@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
-from cluster.membership.members import UNKNOWN_ADDRESS, NodeId
+from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, Ink, Jump, StyledText, ink_at, ink_index
 from tui.draw.panel import Box, first_fitting

@@ -10,8 +10,8 @@ from collections.abc import Collection, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import KEY_MARK
 from tui.draw.frame import Frame
 from tui.draw.node_box import Condition

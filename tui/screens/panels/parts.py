@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, Jump
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene

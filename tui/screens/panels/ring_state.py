@@ -6,8 +6,8 @@ from collections.abc import Collection
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
 from tui.draw.node_box import Condition
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_key

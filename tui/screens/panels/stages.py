@@ -19,8 +19,8 @@ from cluster.analysis.incidents.model import (
     IncidentStage,
     StageName,
 )
-from cluster.membership.members import NodeId
-from cluster.snapshot import ReportedFigure
+from cluster.values.members import NodeId
+from cluster.values.snapshot import ReportedFigure
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered, start_target
 from tui.names import Action

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.config import Config
 from cluster.membership.suspicion import suspicion_timeout_us
-from cluster.observed import NodeRecovery, RecoveryStage
+from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting

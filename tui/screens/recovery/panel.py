@@ -17,8 +17,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from cluster.membership.members import MemberState, NodeId
-from cluster.observed import NodeRecovery, RecoveryStage
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.frame import Button, Frame, Jump
 from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
 from tui.glyphs import SETS

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from cluster.observed import NodeRecovery
+from cluster.values.observed import NodeRecovery
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import KEY_MARK
 from tui.draw.frame import Frame
 from tui.draw.node_box import NodeBox, node_colours

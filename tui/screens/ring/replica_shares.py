@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.config import PROFILES
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable, TransferRow
 from cluster.store.ring import build_ring
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable, TransferRow
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS

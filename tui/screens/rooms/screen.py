@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.frame import ROOM, Frame, Ink, StyledText, ink_index
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS, Glyphs

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.draw.frame import Frame, Hit
 from tui.draw.panel import fit
 from tui.names import ScreenName

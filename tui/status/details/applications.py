@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.snapshot import RunningApplication, SupervisedProcess
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.view.model import ClusterView, NodeView
 
 LAST, NEXT, PAST, UNDER = "└ ", "├ ", "  ", "│ "

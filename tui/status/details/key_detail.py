@@ -21,10 +21,10 @@ from cluster.facts import (
     ReadRepaired,
     SiblingsKept,
 )
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
 from cluster.store.ring import key_hash, partition_of
-from cluster.store.versions import Context, SiblingShown, join_contexts, replica_of
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from cluster.values.versions import Context, SiblingShown, join_contexts, replica_of
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, Tone, counted, joined, latency, listed
 from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy

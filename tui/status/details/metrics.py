@@ -19,7 +19,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.config import MembershipConfig
-from cluster.snapshot import DurationBuckets, percentile_of
+from cluster.values.snapshot import DurationBuckets, percentile_of
 from tui.view.format import counted, duration
 from tui.view.memo import Memo
 from tui.view.model import ClusterSample, ClusterView, Sample

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.status.health.alarms import alarms
 from tui.status.health.findings import assess
 from tui.status.health.statements import long_text

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import common_ring, state_of
 from tui.status.state.legacy_findings import disk_cause

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
-from cluster.membership.members import NOBODY, NodeId
-from cluster.rooms.behaviour import room_key
 from cluster.store.ring import partition_of
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.rooms import room_key
 from tui.status.health.rooms import is_instance_running, room_host_liveness
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import common_ring, serves

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.findings import AlarmCode, Finding, NoticeCode
+from cluster.values.findings import AlarmCode, Finding, NoticeCode
 from tui.status.health.findings import assess
 from tui.view.model import ClusterView
 

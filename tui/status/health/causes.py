@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, Literal, get_args
 
-from cluster.findings import AlarmCode, Finding
-from cluster.membership.members import NodeId, natural_order
+from cluster.values.findings import AlarmCode, Finding
+from cluster.values.members import NodeId, natural_order
 
 Cause = Literal[
     "tcp-blocked", "too-many-files", "udp-blocked", "mtu-too-small",

@@ -11,9 +11,9 @@ from typing import Final, get_args
 from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, REFUSES
-from cluster.findings import AlarmCode, Finding
-from cluster.membership.members import MemberState, NodeId, natural_order
-from cluster.snapshot import RingTable
+from cluster.values.findings import AlarmCode, Finding
+from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.snapshot import RingTable
 from tui.status.health.incidents import audit_was_early
 from tui.status.health.network_checks import check_network
 from tui.status.health.room_checks import check_room_code

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.status.health.findings import assess
 from tui.status.state.system import traits_of
 from tui.view.model import ClusterView

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from cluster.analysis.node_clocks import significant_offset
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import MemberState, NodeId
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import MEMBER_STATES, nodes_with_different_table, run_checks
 from tui.status.health.incidents import accusations, audit_was_early

@@ -17,9 +17,9 @@ from cluster.analysis.incidents.model import (
     StageName,
     total_hints_to_deliver,
 )
-from cluster.faults import FAULTS
-from cluster.findings import Finding
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.faults import FAULTS
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
 from tui.status.health.statements import hints_waiting, present, statement
 from tui.status.state.agreement import Agreement, is_live
 from tui.status.state.system import (

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.masters import DiscardedWrites
 from cluster.config import ArchitectureName
-from cluster.findings import Finding
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
 from tui.status.health.incidents import cannot_reach
 from tui.status.health.statements import present, statement
 from tui.status.state.agreement import Agreement, is_live, sides

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.findings import Finding
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import PathProblem
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import PathProblem
 from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
 from tui.status.state.agreement import Agreement
 from tui.view.format import joined, with_verb

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.status.health.checks import disks_refuse, too_few_disks
 from tui.status.health.statements import restate, statement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes

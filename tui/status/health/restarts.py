@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import MemberState
+from cluster.values.members import MemberState
 from tui.status.health.alarms import alarms
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
 from tui.status.health.verdict import verdict

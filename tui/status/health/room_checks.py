@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.rooms.jobs import printable
-from cluster.snapshot import RoomCode
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.room_jobs import printable
+from cluster.values.snapshot import RoomCode
 from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
 from tui.status.health.statements import present
 from tui.status.state.agreement import Agreement

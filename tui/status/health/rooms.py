@@ -11,8 +11,8 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.status.health.statements import statement
 from tui.status.state.agreement import Agreement, agreement, is_live, sides
 from tui.status.state.coverage import serves

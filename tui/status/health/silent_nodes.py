@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import NodeId
 from tui.status.health.incidents import not_noticed_text, refuses_connections
 from tui.status.health.statements import statement
 from tui.status.state.agreement import Agreement

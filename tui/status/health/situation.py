@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
-from cluster.findings import Finding
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import RingTable
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
 from tui.status.health.checks import nodes_with_different_table, nodes_with_failing_api, rings
 from tui.status.health.incidents import (
     cannot_reach,

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding, StatementCode
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding, StatementCode
+from cluster.values.members import NodeId
 from tui.view.format import counted
 
 REPLICA_CODES: Final = ("replicas-available", "replicas-reduced", "replica-layout")

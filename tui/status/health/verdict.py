@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.status.health.checks import MEMBER_STATES, member_state_text
 from tui.status.health.findings import Assessment, assess
 from tui.status.health.statements import REPLICA_CODES, long_text, short_text, statement

@@ -9,9 +9,9 @@ from collections import Counter
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
-from cluster.findings import AlarmCode, Finding
-from cluster.membership.members import NodeId
-from cluster.snapshot import VotingState
+from cluster.values.findings import AlarmCode, Finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import VotingState
 from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
 from tui.status.health.statements import present
 from tui.status.state.agreement import Agreement

@@ -18,8 +18,8 @@ from msgspec import Struct
 
 from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.member_views import RECENT_US, ActiveFault
-from cluster.faults import FAULTS
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.faults import FAULTS
+from cluster.values.members import MemberState, NodeId
 from tui.view.memo import Memo
 from tui.view.model import Belief, ClusterView, NodeView
 

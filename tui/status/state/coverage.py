@@ -15,8 +15,8 @@ from typing import Final, Literal, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import RingTable
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
 from tui.status.state.agreement import Agreement, SubjectOpinions, agreement, is_live
 from tui.status.state.system import engine_info

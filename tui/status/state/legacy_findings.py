@@ -12,8 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts import FaultInjected
-from cluster.findings import STILL_SERVING_PREFIX, Finding
-from cluster.membership.members import NOBODY, NodeId
+from cluster.values.findings import STILL_SERVING_PREFIX, Finding
+from cluster.values.members import NOBODY, NodeId
 from tui.view.model import NodeView
 
 _ANSWERED: Final = "All is answered; "  # verbatim

@@ -6,7 +6,7 @@ from typing import Literal
 
 from cluster.analysis.masters import MasterSpan, open_span
 from cluster.config import ArchitectureName
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import agreement, is_live
 from tui.view.model import ClusterView, NodeView
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import Agreement, MemberOpinion
 from tui.view.memo import Memo
 from tui.view.model import ClusterView

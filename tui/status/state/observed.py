@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.membership.members import MemberState, NodeId, natural_order
-from cluster.observed import (
+from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.observed import (
     GroupOpinion,
     NamedProcess,
     ObservedGroup,

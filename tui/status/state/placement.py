@@ -7,9 +7,9 @@ from enum import IntEnum
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId
-from cluster.snapshot import RingTable
 from cluster.store.ring import Ring, key_hash, partition_of
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import Agreement
 from tui.status.state.coverage import serves, serving_members_by_side, side_with_most
 from tui.status.state.system import engine_info, traits_of

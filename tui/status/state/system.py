@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.membership.members import NodeId
-from cluster.observed import SystemTraits
-from cluster.snapshot import EngineInfo, ReportedFigure
+from cluster.values.members import NodeId
+from cluster.values.observed import SystemTraits
+from cluster.values.snapshot import EngineInfo, ReportedFigure
 from tui.view.model import ClusterView, NodeView
 
 FIRST_POLLS_US: Final = 5_000_000

@@ -27,7 +27,7 @@ from cluster.facts import (
     ReadRepaired,
     SiblingsKept,
 )
-from cluster.membership.members import Claim, MemberState, NodeId
+from cluster.values.members import Claim, MemberState, NodeId
 from tui.status.state.system import engine_info
 from tui.status.stories.message_terms import message_terms
 from tui.status.stories.story import LEARNERS_MAX, Arrow, Story

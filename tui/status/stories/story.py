@@ -28,7 +28,7 @@ from cluster.facts import (
     ProbeMissed,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.status.stories.trace_index import TraceIndex, accused
 from tui.view.memo import Memo
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.facts import Fact, MessageSent, OperationStarted
-from cluster.membership.members import MemberState
+from cluster.values.members import MemberState
 from tui.status.stories.sequence import operation_labels
 from tui.status.stories.story import SETTLED_US, Story, build_story, operation_kind, reported_states
 from tui.status.stories.story_playback import KeptStories, best_operation, in_split

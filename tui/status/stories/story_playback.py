@@ -16,8 +16,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
-from cluster.membership.members import MemberState
 from cluster.outbox import format_key
+from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
 from tui.status.stories.sequence import has_client, sequence_of
 from tui.status.stories.story import (

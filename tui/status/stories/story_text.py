@@ -27,7 +27,7 @@ from cluster.facts import (
     SuspicionRaised,
     SuspicionRefuted,
 )
-from cluster.membership.members import NOBODY, MemberState, NodeId
+from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.status.stories.message_terms import message_terms
 from tui.status.stories.story import (
     LEARNERS_MAX,

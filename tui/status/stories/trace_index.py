@@ -26,7 +26,7 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.view.memo import Memo
 from tui.view.model import MessageId
 from tui.view.trace import CHUNKS_MAX, Trace

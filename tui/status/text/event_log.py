@@ -10,10 +10,10 @@ from typing import Final
 
 from cluster.analysis.incidents.member_views import find_successors
 from cluster.facts import FaultHealed, FaultInjected
-from cluster.faults import FAULTS, FaultKind
-from cluster.membership.members import MemberState, NodeId, natural_order
-from cluster.snapshot import RingTable
-from cluster.streams.pipeline import Way
+from cluster.values.faults import FAULTS, FaultKind
+from cluster.values.members import MemberState, NodeId, natural_order
+from cluster.values.pipelines import Way
+from cluster.values.snapshot import RingTable
 from tui.status.state.legacy_findings import disk_cause, fault_amounts
 from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
 from tui.view.model import Upkeep

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from cluster.membership.members import NodeId, natural_order
+from cluster.values.members import NodeId, natural_order
 from tui.view.format import Tone, joined
 from tui.view.model import LAB, OBSERVER, EventLine
 

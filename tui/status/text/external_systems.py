@@ -13,9 +13,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.snapshot import ReportedFigure
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import ReportedFigure
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import describe
 from tui.view.format import joined, with_verb

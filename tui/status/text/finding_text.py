@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from typing import Final
 
-from cluster.findings import STILL_SERVING_PREFIX, Finding
+from cluster.values.findings import STILL_SERVING_PREFIX, Finding
 from tui.status.state.legacy_findings import is_legacy, legacy_details, upgrade
 from tui.view.text_width import text_width
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
-from cluster.faults import FAULTS
+from cluster.values.faults import FAULTS
 from tui.view.format import counted, duration
 
 _STAGE_LABELS: Final[dict[StageName, str]] = {

@@ -19,9 +19,9 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.experiments.pairs.harness import QUIET, ObservedBeliefs, PairCluster
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
-from cluster.membership.members import NodeId
 from cluster.messages import Packet, Ping
 from cluster.sim.simulator import Host
+from cluster.values.members import NodeId
 
 FEW: Final = 8
 MANY: Final = 16

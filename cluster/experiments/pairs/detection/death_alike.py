@@ -32,7 +32,7 @@ from cluster.experiments.pairs.model import (
     check,
     in_seconds,
 )
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 SILENT: Final = NodeId("n3")
 KILL: Final = "killed"

@@ -20,9 +20,9 @@ from cluster.config import SECOND
 from cluster.effects import Persist, PutRecord
 from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, in_seconds
-from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
 from cluster.sim.simulator import Host
+from cluster.values.members import NodeId
 
 STOPPED: Final = NodeId("n3")
 KEYS: Final = 1_000

@@ -20,9 +20,9 @@ from cluster.config import SECOND
 from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check
 from cluster.facts import Fact, ProbeMissed
-from cluster.membership.members import NodeId
 from cluster.messages import Ack, Packet
 from cluster.sim.simulator import Host
+from cluster.values.members import NodeId
 
 ENDS: Final = (NodeId("n1"), NodeId("n2"))
 """The two nodes whose link is broken."""

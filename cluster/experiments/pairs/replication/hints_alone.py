@@ -31,7 +31,6 @@ from cluster.experiments.pairs.model import (
     check,
     in_seconds,
 )
-from cluster.membership.members import NodeId
 from cluster.messages import (
     GetRequest,
     LeafKeys,
@@ -44,7 +43,8 @@ from cluster.messages import (
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
-from cluster.store.versions import Record, leaf_of, position
+from cluster.values.members import NodeId
+from cluster.values.versions import Record, leaf_of, position
 
 REPAIR_KEYS: Final = 1_000
 CHANGED: Final = 10

@@ -30,8 +30,8 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.experiments.pairs.replication.write_one import KEYS
 from cluster.facts import Fact, HintsDelivered
-from cluster.membership.members import NodeId
 from cluster.messages import PutRequest
+from cluster.values.members import NodeId
 
 DOWN_US: Final = 5 * SECOND
 """Microseconds from the kill to the restart. This exceeds the detection time and the write

@@ -23,11 +23,11 @@ from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, PairCluster
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
 from cluster.sim.cluster import NotReachedError
-from cluster.store.crdt import LwwSet, SetAdd, typed
 from cluster.store.ring import partition_of
+from cluster.values.crdt import LwwSet, SetAdd, typed
+from cluster.values.members import NodeId
 
 ADDITIONS_PER_CLIENT: Final = 40
 """Number of elements that each client adds, one at a time."""

@@ -27,9 +27,9 @@ from cluster.experiments.pairs.model import (
     check,
     in_seconds,
 )
-from cluster.membership.members import NodeId
 from cluster.messages import GetRequest, PutRequest
 from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
 
 KEYS: Final = 100
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from talk.check import check
 from talk.deck.parser import read_deck
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
-from cluster.membership.members import Address
 from cluster.runtime import clock
+from cluster.values.members import Address
 from tests.tui.engines.cassandra.servers import Servers, host
 from tui.engines.cassandra.connection import Access, Connection, QueryError, protocol
 from tui.engines.cassandra.replies import ALLOWED, TABLES, GossipRow

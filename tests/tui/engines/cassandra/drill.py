@@ -10,8 +10,8 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from cluster.findings import Finding
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.cassandra.cql import ALL, APP, ONE, QUORUM, execute, read_tables
 from tests.tui.engines.cassandra.recorded import write_case
 from tests.tui.engines.cassandra.servers import Servers, host

@@ -11,7 +11,7 @@ import pytest
 
 pytest.importorskip("cassandra")
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.api.certificates import certificate
 from tests.tui.engines.cassandra import scenarios
 from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER, STARTUP, Recorded

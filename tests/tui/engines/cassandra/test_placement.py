@@ -9,7 +9,7 @@ from uuid import UUID
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.cassandra.placement import (
     TokenOwner,
     parse_factors,

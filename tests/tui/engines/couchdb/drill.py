@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5
 from tests.tui.engines.couchdb.inspector import Inspector, stages
 from tests.tui.engines.couchdb.servers import RealCluster, eventually

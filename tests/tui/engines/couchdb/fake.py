@@ -16,7 +16,7 @@ from urllib.parse import unquote
 import pytest
 from aiohttp import web
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.redis.servers import free_port
 
 RECORDED: Final = json.loads(Path(__file__).with_name("replies.json").read_text("utf-8"))

@@ -21,7 +21,7 @@ from typing import Any, Final
 import aiohttp
 from yarl import URL
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.api.certificates import certificate
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, PASSWORD
 from tests.tui.engines.redis.servers import free_port

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting, stages
 from tui.engines.couchdb import copies

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting, next_step, stages
 from tui.engines.couchdb import recovery

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from random import Random
 from time import monotonic
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.erlang.fake import COOKIE, Fake
 from tui.engines.erlang.adapter import ErlangAdapter
 from tui.engines.erlang.dist.terms import Atom, Pid

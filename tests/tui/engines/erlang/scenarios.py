@@ -4,8 +4,8 @@ from functools import cache
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
-from cluster.snapshot import ProcessRow
+from cluster.values.members import NodeId
+from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.health.checker import LASTS_US, ErlangHealthChecker
 from tui.engines.erlang.readers.stopped_applications import NodeApplications

@@ -12,7 +12,7 @@ from time import monotonic
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.erlang.dist.test_terms import ZOO
 from tests.tui.engines.erlang.failures import FAULTS, TLS_ALERT, poll_with_fault
 from tests.tui.engines.erlang.fake import COOKIE, REFUSED, Call, Fake, plain

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.engines.erlang.mesh import FORGOTTEN_S, JOINING_S, ConnectedNodes, ErlangMesh, components
 
 A, B, C = (NodeId(f"{name}@h") for name in "abc")

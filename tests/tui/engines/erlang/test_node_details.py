@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.snapshot import ProcessRow
+from cluster.values.snapshot import ProcessRow
 from tests.tui.engines.erlang.fake import chars
 from tui.engines.erlang.dist.terms import Atom, ErlangRecord, Map, Term
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras

@@ -18,7 +18,7 @@ import pytest
 
 from cluster.analysis.incidents.model import Incident
 from cluster.facts import ServiceObserved
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.erlang.beams import ERLANG, Beam, Beams, beams
 from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
 from tui.cli.text.status_report import status

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.membership.members import Address, MemberState, NodeId
-from cluster.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
+from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
 from tests.tui.picture import assert_golden_body
 from tests.tui.story import START
 from tui.cli.text.status import status_text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, plain
 from tests.tui.engines.erlang.polling import NAME, OTHER, kinds, until, watched
 from tui.engines.erlang import client as erlang_node

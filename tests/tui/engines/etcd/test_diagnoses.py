@@ -16,7 +16,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tests.tui.engines.etcd.recorded import Recorded
 from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, id_of, kill, part, shorten
 from tests.tui.engines.etcd.servers import SERVER, Members

@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.values.members import Address, MemberState, NodeId
 from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.etcd.recorded import START, Recorded
 from tests.tui.engines.etcd.scenarios import AT_N3, shorten

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tests.tui.draw.every_screen import SCREENS, SIZES, paint
 from tests.tui.engines.etcd import scenarios
 from tests.tui.engines.wording import GoldenMessages

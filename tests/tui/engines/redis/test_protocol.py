@@ -15,7 +15,7 @@ from typing import cast
 
 import pytest
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import reschedule

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cluster.facts import SnapshotTaken
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
 from tests.tui.engines.watcher import now, watching

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.redis.replies import (
     NodesLine,
     ReplicationOffset,

@@ -13,7 +13,7 @@ from ssl import SSLCertVerificationError
 
 import pytest
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tests.tui.engines.redis.scenarios import access, losses, outages, writes
 from tests.tui.engines.wording import GoldenMessages
 from tui.engines.redis.connection import ErrorReply

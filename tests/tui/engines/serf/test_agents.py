@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from cluster.membership.members import Address, NodeId
 from cluster.runtime import clock
+from cluster.values.members import Address, NodeId
 from tests.tui.engines.serf.fake import Agent, Deaf, free_ports
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.tui.sources.diagnosis import diagnoses, reasons

@@ -14,7 +14,7 @@ from time import monotonic, time_ns
 import pytest
 
 from cluster.facts import SuspicionConfirmed, SuspicionRaised
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.serf.fake import free_ports
 from tests.tui.sources.diagnosis import all_agree
 from tui.cli.argument_types import address

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from cluster.membership.members import Address, MemberState, NodeId
+from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.serf.replies import (
     FRAME_MAX,
     ITEMS_MAX,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.facts import Fact, MemberChanged, SuspicionRaised, SuspicionRefuted
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tui.engines.poll import LoggedFact, Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer

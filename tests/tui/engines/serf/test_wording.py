@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tests.tui.engines.serf.fake import Agent
 from tests.tui.engines.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tui.cli.commands.record import record_cluster

@@ -21,7 +21,7 @@ from cluster.experiments.compare.results import (
     RegisterVerdict,
     ScheduleMark,
 )
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import QUIET, scene_at
 from tui.dashboard import compare_player

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.story import DEAD, KILLED, MS, SECOND, SUSPECTED, scene_at
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import spread_comparison

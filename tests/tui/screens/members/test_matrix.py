@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import (
     BACK,

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.facts import Fact, MemberChanged, MessageReceived, MessageSent, OperationFinished
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import (
     BACK,

@@ -17,8 +17,8 @@ from cluster.facts import (
     OperationFinished,
     OperationStarted,
 )
-from cluster.membership.members import MemberState, NodeId
 from cluster.messages import GetRequest, PutRequest
+from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_golden, assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, KILLED, SECOND, START, paused_story, scene_at, split_story
 from tests.tui.traced import KEY, death, looked, missed, operations, put, text, told

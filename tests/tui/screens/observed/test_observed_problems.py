@@ -7,9 +7,9 @@ from collections.abc import Collection
 import pytest
 from msgspec.structs import replace
 
-from cluster.findings import Finding, FindingCode
-from cluster.membership.members import MemberState, NodeId
-from cluster.observed import RecoveryStage
+from cluster.values.findings import Finding, FindingCode
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import RecoveryStage
 from tests.tui.observed_cluster import NAMES, A, B, C, D, ObservedCluster, even_layout
 from tui.engines.poll import PolledState
 from tui.names import ScreenName

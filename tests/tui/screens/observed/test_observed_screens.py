@@ -7,10 +7,10 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.observed import GroupView, SkippedCheck
-from cluster.snapshot import HintCount
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import GroupView, SkippedCheck
+from cluster.values.snapshot import HintCount
 from tests.tui.observed_cluster import (
     NAMES,
     TEMPLATE,

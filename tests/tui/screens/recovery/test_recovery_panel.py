@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import STAGES, IncidentStage
 from cluster.facts import MemberChanged
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_known_roles
 from tests.tui.status.mastered import USURPED, two_masters
 from tests.tui.story import (

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.narrator import names, table
 from tests.tui.picture import assert_golden, assert_golden_body, assert_known_roles
 from tests.tui.screens.ring_scenes import cluster_of, redis

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import Fact
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.narrator import MS, N4, SECOND, START
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.rooms_story import (

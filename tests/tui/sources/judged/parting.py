@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import EngineInfo
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import EngineInfo
 from tui.engines.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold

@@ -7,8 +7,8 @@ from contextlib import aclosing
 
 import pytest
 
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import EngineInfo
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import EngineInfo
 from tests.tui.sources.diagnosis import reasons
 from tui.compat.sources import poll_forever, poll_once
 from tui.dashboard.options import DashboardOptions, startup_progress

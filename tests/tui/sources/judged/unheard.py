@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.facts import ProcessObserved
-from cluster.membership.members import Address, MemberState, NodeId
-from cluster.snapshot import EngineInfo
+from cluster.values.members import Address, MemberState, NodeId
+from cluster.values.snapshot import EngineInfo
 from tui.cli.text.status_report import status
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
-from cluster.store.versions import Context, CopyShown, RoomCopyShown, SiblingShown
+from cluster.values.members import NodeId
+from cluster.values.versions import Context, CopyShown, RoomCopyShown, SiblingShown
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, N4, QUIET, SECOND, START, scene_at, view_at

@@ -17,8 +17,8 @@ from cluster.facts import (
     ReadRepaired,
     SiblingsKept,
 )
-from cluster.membership.members import NodeId
-from cluster.store.versions import CopyShown, SiblingShown
+from cluster.values.members import NodeId
+from cluster.values.versions import CopyShown, SiblingShown
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, MS, SECOND, Teller, opening, scene_at
 from tui.fold.fold import fold

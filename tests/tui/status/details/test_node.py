@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.facts import Fact, MemberFlapped
-from cluster.membership.members import NodeId
-from cluster.snapshot import TransferRow, TreeComparison
+from cluster.values.members import NodeId
+from cluster.values.snapshot import TransferRow, TreeComparison
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.rooms_story import settled
 from tests.tui.status.diagnoses import figures

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import EngineInfo
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import EngineInfo
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer

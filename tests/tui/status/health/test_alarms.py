@@ -7,8 +7,8 @@ from typing import Any, get_args
 
 from msgspec.structs import replace
 
-from cluster.findings import AlarmCode, Finding, NoticeCode
-from cluster.membership.members import NodeId
+from cluster.values.findings import AlarmCode, Finding, NoticeCode
+from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
 from tui.engines.poll import Poll
 from tui.sources.sanitize import sanitized

@@ -11,8 +11,8 @@ from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import SECOND
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import LeaveCommand, SnapshotQuery
-from cluster.membership.members import NodeId
-from cluster.snapshot import PathProblem, PathProblemKind, RecentOperations, RoomCode
+from cluster.values.members import NodeId
+from cluster.values.snapshot import PathProblem, PathProblemKind, RecentOperations, RoomCode
 from tests.masters.three_voters import FIVE, THREE, ThreeVoters
 from tests.tui.status.diagnoses import diagnosis, shown
 from tests.tui.story import QUIET, view_at

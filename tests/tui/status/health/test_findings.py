@@ -6,8 +6,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tests.tui.status.diagnoses import diagnosis, figures, shown
 from tests.tui.status.scenarios import N1, N2, N3, SCENARIOS, changed
 from tests.tui.story import DEAD, N4, QUIET, SECOND, view_at

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.masters import dual_master_us
 from cluster.facts import Fact
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.status.diagnoses import shown
 from tests.tui.status.mastered import (

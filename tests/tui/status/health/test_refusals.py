@@ -13,8 +13,8 @@ from cluster.facts import (
     PulseReported,
 )
 from cluster.lab.quiz_load import LoadHistory
-from cluster.membership.members import MemberState, NodeId
-from cluster.snapshot import RecentOperations
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RecentOperations
 from tests.tui.status.diagnoses import figures, shown, shown_text
 from tests.tui.status.scenarios import (
     END,

@@ -23,8 +23,8 @@ from cluster.facts import (
     RoomStarted,
     SupervisorEscalated,
 )
-from cluster.membership.members import Address, NodeId
-from cluster.rooms.behaviour import NO_TOKEN, Token
+from cluster.values.members import Address, NodeId
+from cluster.values.rooms import NO_TOKEN, Token
 from tests.tui.narrator import MS, SECOND, START
 from tests.tui.rooms_story import (
     CALM,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.status.scenarios import (
     SCENARIOS,

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact, FaultInjected, PersistFailed, SnapshotTaken
 from cluster.inputs import SnapshotQuery
-from cluster.membership.members import NOBODY, NodeId
 from cluster.runtime.network.faults import TransportFault, TransportFaults
+from cluster.values.members import NOBODY, NodeId
 from tests.world import World
 from tui.fold.fold import fold
 from tui.status.state.legacy_findings import fault_amounts, has_full_disk

@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
 from tui.scene import Scene

@@ -19,7 +19,7 @@ from cluster.facts import (
     ProbeMissed,
     SuspicionRaised,
 )
-from cluster.membership.members import MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view

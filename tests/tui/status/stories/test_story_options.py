@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.picture import assert_known_roles
 from tests.tui.traced import death, looked, missed, put, text, view
 from tui.dashboard.selection import Selection, after_key

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.status.text.event_rows import HIGHLIGHT_US, MERGE_US, highlights, merge_lines
 from tui.view.model import LAB, EventLine
 

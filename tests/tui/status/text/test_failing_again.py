@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
-from cluster.membership.members import MemberState, NodeId
 from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession
 from cluster.sim.simulator import START
+from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures, shown
 from tests.tui.story import DEAD_STATE, KILLED, N4, STARTED, SUSPECT, Teller, fall, mourn, opening
 from tests.tui.story import MS as STORY_MS

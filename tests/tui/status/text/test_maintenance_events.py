@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.facts import CopiesDropped, Fact, Payload, TreeCompared
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.status.diagnoses import figures
 from tui.fold.fold import fold
 from tui.view.model import OBSERVER, ClusterView

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.facts import FaultHealed, NodeStarted, ProcessObserved
-from cluster.membership.members import Address, MemberState
+from cluster.values.members import Address, MemberState
 from tests.tui.story import KILLED, MS, N4, SECOND, STARTED, Teller, fall, mourn, opening
 from tui.view.model import LAB
 

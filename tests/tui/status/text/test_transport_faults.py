@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cluster.facts import Fact, FaultInjected
-from cluster.faults import FaultKind
-from cluster.membership.members import NodeId
+from cluster.values.faults import FaultKind
+from cluster.values.members import NodeId
 from tui.fold.fold import describe_fact
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Set
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import parse_names_response, registrations_at
 from tui.engines.erlang.dist.transport import host_of
 

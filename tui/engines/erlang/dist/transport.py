@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.client.tls import client_context
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import NODE, ErlangError, is_port
 
 TLS_SCHEME: Final = "erlangs"

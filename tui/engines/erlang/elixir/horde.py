@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
-from cluster.observed import NOT_REPORTED, GroupView
+from cluster.values.members import NodeId
+from cluster.values.observed import NOT_REPORTED, GroupView
 from tui.engines.erlang.dist.handshake import StuckError
 from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.programs import HORDE_STATUSES

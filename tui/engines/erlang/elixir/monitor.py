@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
-from cluster.observed import NamedProcess, SkippedCheck
+from cluster.values.members import NodeId
+from cluster.values.observed import NamedProcess, SkippedCheck
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import Pid
 from tui.engines.erlang.elixir import pubsub

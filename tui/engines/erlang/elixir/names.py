@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.observed import NOT_REPORTED, NamedProcess
+from cluster.values.members import NodeId
+from cluster.values.observed import NOT_REPORTED, NamedProcess
 from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, Pid
 from tui.engines.erlang.elixir.horde import HordeState
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote

@@ -13,9 +13,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.observed import PeerTraffic
 from cluster.runtime import clock as wall_clock
+from cluster.values.members import NodeId
+from cluster.values.observed import PeerTraffic
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.elixir import horde

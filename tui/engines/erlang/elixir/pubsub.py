@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
-from cluster.observed import GroupView
+from cluster.values.members import NodeId
+from cluster.values.observed import GroupView
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.replies import atoms, pids, strip_elixir_prefix

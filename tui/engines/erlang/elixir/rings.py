@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Set
 from typing import Final
 
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout, RingTerms
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.erlang.dist.terms import Atom, Term
 from tui.engines.erlang.elixir.programs import RING_DIGESTS
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, field

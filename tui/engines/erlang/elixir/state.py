@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import permutations
 from typing import NamedTuple, TypeAlias
 
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout
 from tui.engines.erlang.dist.terms import Pid
 from tui.engines.erlang.elixir.blocked import BlockedProcess
 from tui.engines.erlang.elixir.horde import HordeState

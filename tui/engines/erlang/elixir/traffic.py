@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Set
 
-from cluster.membership.members import NodeId
-from cluster.observed import NOT_REPORTED, PeerTraffic
+from cluster.values.members import NodeId
+from cluster.values.observed import NOT_REPORTED, PeerTraffic
 from tui.engines.erlang.dist.terms import Term
 from tui.engines.erlang.elixir.programs import TRAFFIC
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError

@@ -24,9 +24,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import OUT_OF_REACH, Finding
-from cluster.membership.members import NodeId
-from cluster.snapshot import ProcessRow
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import NodeId
+from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.commands import shell_of
 from tui.engines.erlang.health import links as health_links
 from tui.engines.erlang.health import mnesia as erlang_mnesia

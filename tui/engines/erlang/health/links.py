@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from itertools import combinations, product
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.commands import shell_of
 from tui.engines.erlang.dist.transport import host_of
 from tui.engines.erlang.mesh import ConnectedNodes, components

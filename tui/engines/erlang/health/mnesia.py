@@ -6,8 +6,8 @@ from collections.abc import Iterator, Set
 from itertools import combinations
 from typing import Final, NamedTuple
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.commands import Shell, shell_of
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.readers.stopped_applications import MNESIA

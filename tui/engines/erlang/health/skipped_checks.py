@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.membership.members import NodeId
-from cluster.observed import SkippedCheck
+from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 
 
 def merge_skipped_checks(

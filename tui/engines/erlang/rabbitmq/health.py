@@ -11,8 +11,8 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
 from tui.engines.erlang.rabbitmq.state import Broker, Phase, ReplicatedQueue
 from tui.engines.erlang.replies import Answers, UnreachableNodes

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 Phase = Literal["running", "starting", "paused", "stopped"]
 """What a broker is doing. A paused broker has stopped itself to handle a network partition."""

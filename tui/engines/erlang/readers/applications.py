@@ -21,7 +21,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from cluster.snapshot import RunningApplication, SupervisedProcess
+from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.readers.processes import (
     Run,

@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.commands import shell_of
 from tui.engines.erlang.dist.terms import ErlangRef, Pid
 from tui.engines.erlang.replies import Answers, as_integer, format_term, items, selected_rows

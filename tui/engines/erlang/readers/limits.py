@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.erlang.readers.stopped_applications import pairs
 from tui.engines.erlang.replies import Answers, as_integer, items
 from tui.engines.erlang.rpc.calls import CallAnswer, system

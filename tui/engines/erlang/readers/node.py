@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Final
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import (
     ErlangError,
 )

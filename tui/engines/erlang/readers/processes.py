@@ -18,7 +18,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.snapshot import ProcessRow
+from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rpc.programs import BUSIEST, DESCRIBED, MONITORS, SLICE, TOP, WATCHED
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.health.poll_result import PollResult
 from tui.engines.findings import (

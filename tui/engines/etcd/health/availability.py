@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.checks import lost_quorum_finding
 from tui.engines.etcd.client import SETTLES_US, SLOW_S
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.checks import check_versions
 from tui.engines.etcd.client import SETTLES_US
 from tui.engines.etcd.health.alarms import check_alarms, check_errors, check_quota

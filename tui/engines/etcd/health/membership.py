@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.etcd.client import SETTLES_US, EtcdMember
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
 from tui.engines.findings import (

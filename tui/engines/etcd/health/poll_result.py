@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from cluster.membership.members import Address, NodeId
+from cluster.values.members import Address, NodeId
 from tui.engines.checks import quorum_of
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.replies import Member

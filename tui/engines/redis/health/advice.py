@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import (

@@ -17,8 +17,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
 from tui.engines.redis.health.combiner import ReplyCombiner
 from tui.engines.redis.health.loss_tracker import LossTracker

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tui.engines.redis.replies import find_successors, number
 from tui.engines.redis.slots import (
     Outage,

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.replies import database_stats, number
 from tui.engines.redis.slots import FEW_KEYS, PollResult, merged, slots_and_verb

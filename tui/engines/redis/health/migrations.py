@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
+from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.ownership import (
     lacking_slots,

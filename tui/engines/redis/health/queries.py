@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import MemberState
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
     SCRIPT_ENDS,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.observed import SkippedCheck
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 from tui.engines.redis.replies import PAUSE_PROBE
 
 _FROM_INFO: Final = "writes, keys and replication"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.observed import NamedProcess
+from cluster.values.observed import NamedProcess
 from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeMember, HordeState

@@ -9,7 +9,7 @@ import json
 from pathlib import Path
 from typing import Final
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.erlang.scenarios import diagnose
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import decode_term, encode_term

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 from tests.tui.engines.erlang.dist.test_terms import ZOO
 from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
 from tests.tui.engines.erlang.polling import MYSELF, until, watched

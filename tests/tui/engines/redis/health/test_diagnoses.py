@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.membership.members import Address
+from cluster.values.members import Address
 from tests.tui.engines.redis.recorded import Recorded, play
 from tests.tui.engines.redis.servers import SERVER, Servers
 from tests.tui.engines.scenario import Observation, Session

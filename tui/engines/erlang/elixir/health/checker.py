@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.health.horde import find_horde_problems
 from tui.engines.erlang.elixir.health.processes import (
     describe_duplicates,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Set
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.horde import ALIVE, SHUTTING_DOWN, HordeState
 from tui.engines.erlang.elixir.state import States, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_literal

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
 from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.elixir.blocked import BlockedProcess, Target

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Set
 
-from cluster.findings import Finding
-from cluster.membership.members import NodeId
-from cluster.observed import RingLayout
+from cluster.values.findings import Finding
+from cluster.values.members import NodeId
+from cluster.values.observed import RingLayout
 from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name

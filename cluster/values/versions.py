@@ -11,7 +11,7 @@ a lost disk, a record that was handed off and deleted, and a write that was repl
 persisted before a crash. Riak fixed the same problem, known as kv679, with per-key actor epochs.
 
 Two replicas can each apply an attempt of the same write, with different dots. The record's receipts
-(`cluster.store.receipts`) link those dots, and a change that supersedes one of them supersedes both.
+(`cluster.values.receipts`) link those dots, and a change that supersedes one of them supersedes both.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from cluster.store.receipts import Receipts, is_one_write_later, join_receipts, trim_receipts
+from cluster.values.receipts import Receipts, is_one_write_later, join_receipts, trim_receipts
 
 TYPED_PREFIX: Final = "application/vnd.masterless."
-"""Prefix of the content types of typed values (`cluster.store.crdt`)."""
+"""Prefix of the content types of typed values (`cluster.values.crdt`)."""
 
 Actor = Annotated[str, Meta(min_length=1, max_length=128)]
 Counter = Annotated[int, Meta(ge=1, le=2**53)]
@@ -140,7 +140,7 @@ def _drop_repeats(versions: Versions, receipts: Receipts, deleted: tuple[Sibling
     """Return `versions` with `receipts`, and without the siblings that repeat a superseded write.
 
     A typed sibling also contains earlier updates, so it is dropped only if it is in `deleted`.
-    Otherwise, `cluster.store.crdt` removes the repeated update from the value.
+    Otherwise, `cluster.values.crdt` removes the repeated update from the value.
     """
     live = {(s.actor, s.counter) for s in versions.siblings}
     superseded = {r.write for r in receipts if (r.actor, r.counter) not in live}
@@ -328,7 +328,7 @@ def fingerprint(key: bytes, versions: Versions) -> int:
 
 
 TypeName = Literal["counter", "set", "map", "register", "lww"]
-"""Name of a CRDT type in `cluster.store.crdt`."""
+"""Name of a CRDT type in `cluster.values.crdt`."""
 Kind = Literal["value", "deleted", TypeName, "room"]
 
 

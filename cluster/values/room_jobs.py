@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.config import SECOND, SpreadConfig
-from cluster.rooms.behaviour import CallbackContext
+from cluster.values.rooms import CallbackContext
 
 REPLY_BYTES_MAX: Final = 8 * 1_048_576
 MEMORY_STATE_BYTES_MAX: Final = 8 * 1_048_576

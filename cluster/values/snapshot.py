@@ -7,9 +7,9 @@ from typing import Final, Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.membership.members import NOBODY, Claim, NodeId
-from cluster.observed import SystemTraits
-from cluster.rooms.behaviour import Token
+from cluster.values.members import NOBODY, Claim, NodeId
+from cluster.values.observed import SystemTraits
+from cluster.values.rooms import Token
 
 
 class KnownMember(Struct, frozen=True, array_like=True):
@@ -364,7 +364,7 @@ class RoomRow(Struct, frozen=True, array_like=True):
     to: NodeId = NOBODY
     """The node that the room is moving to, if any."""
     keep: str = ""
-    """The room's durability mode (`cluster.rooms.behaviour.Keep`), or an empty string if unknown.
+    """The room's durability mode (`cluster.values.rooms.Keep`), or an empty string if unknown.
     """
     blocked: bool = False
     """Whether the room can't acknowledge changes because too few replicas are reachable."""

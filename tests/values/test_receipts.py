@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from cluster.config import DEMO, RECEIPTS_MAX, REPEAT_RECEIPTS_MAX
-from cluster.store import receipts as receipts_module
-from cluster.store.crdt import SetAdd, SetRemove, typed, update_versions
-from cluster.store.receipts import (
+from cluster.values import receipts as receipts_module
+from cluster.values.crdt import SetAdd, SetRemove, typed, update_versions
+from cluster.values.receipts import (
     Receipt,
     ReceiptArchive,
     Receipts,
@@ -22,7 +22,7 @@ from cluster.store.receipts import (
     issue_receipt,
     trim_receipts,
 )
-from cluster.store.versions import (
+from cluster.values.versions import (
     EMPTY,
     Context,
     Versions,

@@ -16,7 +16,7 @@ The two orders of arrival need different amounts of memory:
   however often the key is written. A repeat that finds a receipt marks it as repeated.
 
 A node doesn't apply a write whose receipt it has. Two replicas can still each apply one attempt
-before either has the other's receipt. `cluster.store.versions.merge` resolves that case.
+before either has the other's receipt. `cluster.values.versions.merge` resolves that case.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, Literal
 
 from msgspec import Struct, field
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 AlarmCode = Literal[
     "queries-refused", "owners-disagree", "writes-refused", "data-lost", "data-diverges", "move-stuck",

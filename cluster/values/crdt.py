@@ -40,8 +40,9 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.config import DataConfig
-from cluster.store.receipts import Receipts
-from cluster.store.versions import (
+from cluster.undecodable import UNDECODABLE
+from cluster.values.receipts import Receipts
+from cluster.values.versions import (
     TYPED_PREFIX,
     Actor,
     Context,
@@ -51,8 +52,7 @@ from cluster.store.versions import (
     join_contexts,
     put,
 )
-from cluster.store.versions import Counter as VersionsCounter
-from cluster.undecodable import UNDECODABLE
+from cluster.values.versions import Counter as VersionsCounter
 
 # --- dots and sets of seen dots ------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.store.versions import (
+from cluster.values.versions import (
     EMPTY,
     Context,
     Record,

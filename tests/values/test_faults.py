@@ -2,7 +2,7 @@
 
 from typing import get_args
 
-from cluster.faults import BY_ORDER, FAULTS, ORDERS, FaultKind
+from cluster.values.faults import BY_ORDER, FAULTS, ORDERS, FaultKind
 
 
 def test_every_fault_has_a_row_and_an_inverse() -> None:

@@ -10,7 +10,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.membership.members import NodeId
+from cluster.values.members import NodeId
 
 NOT_REPORTED: Final = -1
 """The value of a counter or rate that the system doesn't report."""

@@ -1,0 +1,128 @@
+"""Member records (claims) and the table that stores the newest record of each member.
+
+Claims are ordered by (boot epoch, incarnation, state). A later boot overrides every claim about an
+earlier boot. Within one boot, a suspected member refutes the suspicion by raising its incarnation
+(SWIM, section 4.2). The order is total and doesn't depend on the sender or the arrival time, so
+merging views is commutative, associative and idempotent.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from functools import lru_cache
+from typing import Annotated, Final, NewType
+
+from msgspec import Meta, Struct
+
+NodeId = NewType("NodeId", str)
+"""The name of a member. The name and a boot epoch together identify one run of its process."""
+
+Address = NewType("Address", str)
+"""A network address in the form `host:port`."""
+
+NOBODY: Final = NodeId("")
+
+
+@lru_cache(maxsize=4_096)
+def natural_order(name: str) -> tuple[tuple[int, int, str], ...]:
+    """Return a sort key that compares digits numerically, so that n2 sorts before n10."""
+    parts: list[tuple[int, int, str]] = []
+    digits = ""
+    for char in name + "\0":
+        if char.isdecimal():
+            digits += char
+            continue
+        if digits:
+            parts.append((0, int(digits), ""))
+            digits = ""
+        parts.append((1, 0, char))
+    return tuple(parts)
+
+
+NAME_PATTERN: Final = r"^[A-Za-z0-9_.@-]{1,64}$"
+Name = Annotated[NodeId, Meta(pattern=NAME_PATTERN)]
+"""A valid member name in a message."""
+RecordedName = Annotated[NodeId, Meta(pattern=r"^[^\x00-\x1f\x7f-\x9f]{1,255}\Z")]
+"""A member name in a membership record, which can also describe a node of an external system. A
+masterless node ignores records whose name doesn't match `NAME_PATTERN`.
+"""
+NameOrNobody = Annotated[NodeId, Meta(pattern=r"^[A-Za-z0-9_.@-]{0,64}$")]
+ADDRESS_PATTERN: Final = r"^[A-Za-z0-9_.:\[\]-]{1,100}:[0-9]{1,5}$"
+WireAddress = Annotated[Address, Meta(pattern=ADDRESS_PATTERN)]
+UNKNOWN_ADDRESS: Final = Address("unknown:0")
+"""Placeholder for the address of an external system's member whose address is unknown."""
+Count = Annotated[int, Meta(ge=0, le=2**53)]
+"""A non-negative integer in a message, small enough to be incremented without overflowing 64 bits.
+"""
+
+
+class MemberState(IntEnum):
+    """The state of a member. Within one incarnation, a higher value overrides a lower one."""
+
+    ALIVE = 0
+    SUSPECT = 1
+    DEAD = 2
+    REMOVED = 3
+    """The member was dead for so long that it was removed from the ring."""
+    LEFT = 4
+
+    @property
+    def word(self) -> str:
+        """The name of the state in the dashboard and in `--json` output."""
+        return self.name.lower()
+
+
+# Hot paths use these aliases, because looking up an enum member costs as much as a function call.
+ALIVE: Final = MemberState.ALIVE
+SUSPECT: Final = MemberState.SUSPECT
+DEAD: Final = MemberState.DEAD
+LEFT: Final = MemberState.LEFT
+
+
+class Claim(Struct, frozen=True, array_like=True):
+    """A record of one member's state, as exchanged in gossip and push/pull messages.
+
+    `accuser` is the node that first marked this incarnation as suspect or dead, and is otherwise
+    empty. It doesn't affect the order of claims. Two different accusers confirm a suspicion.
+    """
+
+    name: RecordedName
+    epoch: Count
+    incarnation: Count
+    state: MemberState
+    gossip: WireAddress
+    window: WireAddress
+    """Address of the member's HTTP API."""
+    accuser: NameOrNobody = NOBODY
+    draining: bool = False
+    """Whether the member has given up its partitions. Only the member sets this, with a new
+    incarnation. If a member left while draining, it can only return with an empty disk.
+    """
+    disk: Count = 0
+    """Boot epoch in which the member's disk was first used, or 0 if unknown. A disk that is older
+    than the member's newest known disk is rejected, because it would bring back deleted keys.
+    """
+
+    @property
+    def forgotten(self) -> bool:
+        """Whether an operator declared the member permanently lost. The state is LEFT, with an
+        `accuser`.
+        """
+        return self.state is LEFT and self.accuser != NOBODY
+
+    @property
+    def order(self) -> tuple[int, int, int]:
+        """The sort key that determines which of two records of a member is newer."""
+        return (self.epoch, self.incarnation, self.state + self.forgotten)
+
+    @property
+    def on_ring(self) -> bool:
+        """Whether the member is on the hash ring and so can own partitions. A member is off the
+        ring if it has left, was removed or is being drained.
+        """
+        return self.state <= DEAD and not self.draining
+
+
+def supersedes(new: Claim, old: Claim | None) -> bool:
+    """Return whether the membership record `new` is newer than `old`, or `old` is None."""
+    return old is None or new.order > old.order

@@ -1,0 +1,178 @@
+"""ROOMDOC"""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+
+from cluster.undecodable import UNDECODABLE
+from cluster.values.members import Count, NameOrNobody, NodeId
+from cluster.values.versions import Sibling, Versions
+
+ROOM_NAME_PATTERN: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
+RoomName = Annotated[str, Meta(pattern=ROOM_NAME_PATTERN)]
+"""A valid room name. It can't start with a dot, because URL normalization removes `.` and `..`."""
+BEHAVIOUR_NAME_PATTERN: Final = r"^[a-z0-9_-]{1,32}\Z"
+BehaviourName = Annotated[str, Meta(pattern=BEHAVIOUR_NAME_PATTERN)]
+
+PREFIX: Final = b"room/"
+"""Key prefix of room records. Clients can read these keys, but only rooms can write them."""
+CONTENT_TYPE: Final = "application/x-masterless.room"
+
+FENCED: Final = "fenced"
+"""The error code of a write that is rejected because another process holds a higher token."""
+
+Keep = Literal["memory", "heir", "checkpoint"]
+"""Durability of a room's state. With `memory`, the state is lost when the room's process exits.
+With `heir`, it survives a crash of the process but not of its node (`runner.StateHeirs`). With
+`checkpoint`, it survives a node failure, because it is written to the key-value store before any
+reply is sent.
+"""
+
+
+class Token(Struct, frozen=True, array_like=True, order=True):
+    """A fencing token, which identifies one owner of a room. It contains a sequence number and the
+    owner's node. A higher token invalidates all lower tokens.
+    """
+
+    number: Count = 0
+    node: NameOrNobody = NodeId("")
+    epoch: Count = 0
+
+    def __str__(self) -> str:
+        return f"{self.number} of {self.node}" if self.number else "none"
+
+    @property
+    def actor(self) -> str:
+        return f"{self.number}.{self.node}.{self.epoch:x}"
+
+
+NO_TOKEN: Final = Token()
+
+
+class Checkpoint(Struct, frozen=True, array_like=True):
+    """The stored record of a room, which contains its saved state and its owner's fencing token. It
+    is the value of the room's key in the key-value store.
+    """
+
+    behaviour: BehaviourName
+    keep: Keep
+    token: Token
+    argument: bytes
+    """The argument with which the room was opened."""
+    state: bytes | None
+    """The state as serialized by the behaviour's `checkpoint` method, or None if the state isn't
+    persisted.
+    """
+    failed: bool = False
+    """Whether the supervisor has stopped restarting the room. It stays stopped until a client opens
+    it again.
+    """
+    reason: str = ""
+    """Why a user-defined room is quarantined, if `failed` is set."""
+
+    def rank(self) -> tuple[Token, bool]:
+        """Return a sort key that orders records from oldest to newest. A failed record sorts after
+        all other records with the same token, even if those arrive later.
+        """
+        return self.token, self.failed
+
+
+_encoder = msgspec.msgpack.Encoder()
+_decoder = msgspec.msgpack.Decoder(Checkpoint)
+
+
+def room_key(name: str) -> bytes:
+    return PREFIX + name.encode()
+
+
+def room_of(key: bytes) -> str | None:
+    """Return the name of the room whose record has this key, or None if the key isn't a room key."""
+    return key[len(PREFIX) :].decode("utf-8", "replace") if key.startswith(PREFIX) else None
+
+
+ROOM_TOPICS: Final = "room/"
+"""Prefix of the topics on which only rooms can publish."""
+
+
+def room_topic(name: str) -> str:
+    """Return the name of the topic on which a room publishes its events."""
+    return ROOM_TOPICS + name
+
+
+def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
+    return _encoder.encode(checkpoint)
+
+
+def decode_checkpoint(sibling: Sibling) -> Checkpoint | None:
+    """Decode a room's record from one stored version (sibling) of its key. Return None if that
+    version is a tombstone or isn't a room record.
+    """
+    if sibling.value is None or sibling.content_type != CONTENT_TYPE:
+        return None
+    try:
+        return _decoder.decode(sibling.value)
+    except UNDECODABLE:
+        return None
+
+
+def highest_token(versions: Versions) -> Token:
+    checkpoints = (decode_checkpoint(s) for s in versions.siblings)
+    return max((c.token for c in checkpoints if c is not None), default=NO_TOKEN)
+
+
+def fence_text(above: Token, where: str) -> str:
+    """Return the error message for a write that was rejected because a higher fencing token exists.
+
+    Nodes of release 0.1 parse the token out of this sentence, so its wording is part of the
+    protocol.
+    """
+    return f"{FENCED} by token {above.number} of {above.node or 'nobody'}, known to {where}"  # verbatim
+
+
+def fence_number(text: str) -> int:
+    """Extract the number of a fencing token from an error message. Nodes of release 0.1 report the
+    number only in this way. Return 0 if the message has no number.
+    """
+    match = re.match(rf"{FENCED} by token (\d{{1,16}}) ", text)
+    return int(match.group(1)) if match else 0
+
+
+def read_fence(fence: int, text: str) -> int:
+    """Return the number of the fencing token that blocked a write, or 0 if no token blocked it.
+
+    `fence` and `text` are the field and the message of a `Refusal` or a `ReplicaWritten`. The
+    message is read only if the field is unset, which is the case if a node of release 0.1 sent or
+    relayed it.
+    """
+    return fence or fence_number(text)
+
+
+def fencing_token(held: Versions, coming: Versions) -> Token:
+    """Check whether a write to a room's record comes from an outdated owner. Return the stored
+    fencing token that blocks the write, or `NO_TOKEN` if the write is allowed.
+
+    `held` contains the stored versions, and `coming` contains the incoming versions. A stored token
+    blocks the write if the writer hasn't seen it and it is higher than the incoming token.
+
+    The storage layer must make this check, because a paused process can't detect that another
+    process has taken over its room.
+    """
+    unseen = tuple(s for s in held.siblings if coming.context.get(s.actor, 0) < s.counter)
+    if not unseen:
+        return NO_TOKEN
+    unseen_token = highest_token(Versions({}, unseen))
+    return unseen_token if unseen_token > highest_token(coming) else NO_TOKEN
+
+
+class CallbackContext(Struct, frozen=True):
+    now: int
+    """Current Unix time in microseconds, on the clock of the node that runs the room."""
+    room: str
+    actor: str
+    """Identifier that is unique to this process of the room. No other process updates a counter
+    under this key.
+    """
