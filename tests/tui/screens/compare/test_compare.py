@@ -35,7 +35,7 @@ from tui.dashboard.compare_player import (
 )
 from tui.glyphs import ascii_only
 from tui.scene import CompareState, Scene
-from tui.screens.chrome import footer
+from tui.screens.chrome.footer import footer
 from tui.screens.chrome.layout import body_box
 from tui.screens.compare.screen import figures_of, paint, picture
 
