@@ -29,13 +29,16 @@ CORE = (
     "cluster/outbox.py",
     "cluster/report.py",
     "cluster/wire.py",
-    "cluster/store/policy.py",
     "cluster/membership/*.py",
     "cluster/rooms/registry.py",
     "cluster/sim/disk.py",
     "cluster/sim/network.py",
     "cluster/sim/simulator.py",
     "cluster/store/*.py",
+    "cluster/values/crdt.py",
+    "cluster/values/members.py",
+    "cluster/values/receipts.py",
+    "cluster/values/versions.py",
 )
 NEEDS = ("mypy>=2.3,<3", "wheel>=0.45", "msgspec")
 Settings = dict[str, Any] | None

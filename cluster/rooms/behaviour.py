@@ -1,9 +1,4 @@
-"""The room programming model: callbacks, the stored record and the fencing token.
-
-A room is a named process. Its record in the key-value store identifies the last node that claimed
-the name, with that claim's fencing token and the state at the last checkpoint. Room names are
-therefore as durable as keys, and need no separate replicated table. Tokens are totally ordered, and
-no two processes ever get the same token.
+"""The room programming model: the callbacks of a room and their results.
 
 A behaviour is a set of pure functions modelled on Erlang/OTP's `gen_server`, which has no
 counterparts of `checkpoint`, `restored` and `merge`. Each callback takes the state and returns a

@@ -1,10 +1,4 @@
-"""Definitions of pipelines: sequences of stages that each run on one node.
-
-The model follows Elixir's GenStage (hexdocs.pm/gen_stage). A producer emits items, a consumer
-requests them, and a relay (GenStage's producer-consumer) does both. No stage sends more items than
-were requested. For comparison, a pipeline can instead use unbounded queues or shed load when a
-queue is full. The `stage` module runs the stages.
-"""
+"""Validates and stores the definitions of pipelines, and limits the rates of their stages."""
 
 from __future__ import annotations
 

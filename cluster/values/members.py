@@ -1,4 +1,4 @@
-"""Member records (claims) and the table that stores the newest record of each member.
+"""The names, addresses and states of nodes, and the member records (claims) that contain them.
 
 Claims are ordered by (boot epoch, incarnation, state). A later boot overrides every claim about an
 earlier boot. Within one boot, a suspected member refutes the suspicion by raising its incarnation

@@ -1,4 +1,10 @@
-"""ROOMDOC"""
+"""The name, stored record and fencing token of a room.
+
+A room is a named process. Its record in the key-value store identifies the last node that claimed
+the name, with that claim's fencing token and the state at the last checkpoint. Room names are
+therefore as durable as keys, and need no separate replicated table. Tokens are totally ordered, and
+no two processes ever get the same token.
+"""
 
 from __future__ import annotations
 
