@@ -152,19 +152,19 @@ class Drill:
         deadline = monotonic() + CONNECTS_WITHIN_S
         streak = 0  # Some commands connect briefly to check the address, and then connect again.
         while streak < 8 and monotonic() < deadline and inspector.returncode is None:
-            hidden = [await node.does("nodes(hidden)") for node in self._nodes.values()]
+            hidden = [await node.evaluate("nodes(hidden)") for node in self._nodes.values()]
             streak = 0 if "[]" in hidden else streak + 1
             await asyncio.sleep(0.25)
         return streak == 8
 
     async def _counts(self, names: tuple[str, ...] = NODES) -> tuple[int, int]:
         """Return the number of calls, and of failed calls, since the nodes booted."""
-        replies = [await self._nodes[name].does("depot:counts()") for name in names]
+        replies = [await self._nodes[name].evaluate("depot:counts()") for name in names]
         pairs = [reply.strip("{}").split(",") for reply in replies]
         return sum(int(calls) for calls, _ in pairs), sum(int(failed) for _, failed in pairs)
 
     async def _has_strangers(self) -> bool:
-        return {await node.does("depot:strangers()") for node in self._nodes.values()} != {"[]"}
+        return {await node.evaluate("depot:strangers()") for node in self._nodes.values()} != {"[]"}
 
     async def _judge(self) -> None:
         await asyncio.sleep(1)

@@ -74,7 +74,7 @@ class ClusterMembers:
             for member in self.nodes.values()
             if member.listing is not None and not member.error_message
             for name in (
-                *member.listing.apart,
+                *member.listing.disconnected,
                 *(peer for pair in member.responses.lost for peer in pair),
                 *_schema_nodes([member]),
             )
@@ -90,9 +90,9 @@ class ClusterMembers:
         different name. Such a node counts only while its peers remember it or Mnesia's schema lists
         it.
         """
-        nodes = [m for m in responding if m.listing is not None and m.listing.everybody]
+        nodes = [m for m in responding if m.listing is not None and m.listing.connects_all]
         listings = [m.listing for m in nodes if m.listing is not None]
-        known = Counter(name for listing in listings for name in listing.apart)
+        known = Counter(name for listing in listings for name in listing.disconnected)
         lost = {name for member in nodes for pair in member.responses.lost for name in pair}
         schema = _schema_nodes(nodes)
         members = self.expected(nodes)
@@ -136,7 +136,7 @@ class ClusterMembers:
         self,
         silent: Mapping[NodeId, str],
         other_cookie: frozenset[NodeId],
-        missed: frozenset[NodeId],
+        down_members: frozenset[NodeId],
     ) -> UnreachableNodes:
         stuck = frozenset(name for name in silent if self.nodes[name].stuck)
         full = frozenset(name for name in silent if self.nodes[name].full)
@@ -153,7 +153,7 @@ class ClusterMembers:
             name: member.short_error for name, member in self.nodes.items() if member.error_message
         }
         return UnreachableNodes(
-            other_cookie, stuck, lost, full, never_reached, missed, short_causes=short
+            other_cookie, stuck, lost, full, never_reached, down_members, short_causes=short
         )
 
 

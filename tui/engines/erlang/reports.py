@@ -65,27 +65,27 @@ def health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamAnswers:
         frozenset(map(NodeId, names)) for names in (state.mnesia_nodes, state.mnesia_schema)
     )
     lost = {name for pair in state.lost if member.name in pair for name in pair}
-    notices_s = ceil(state.tick_s * (1 + 1 / state.ticks))
+    detection_s = ceil(state.tick_s * (1 + 1 / state.ticks))
     return BeamAnswers(
         listing.nodes,
-        listing.everybody,
+        listing.connects_all,
         databases,
         schema,
         listing.hidden,
         state.busiest,
         state.waits,
-        notices_s,
+        detection_s,
         frozenset(
             n
-            for n in listing.apart | lost
+            for n in listing.disconnected | lost
             if n not in reported and not n.startswith(INSPECTOR_PREFIXES)
         ),
         refused=state.mnesia_refused,
         reads=state.mnesia_reads,
         tables=state.mnesia_copies,
         lock=state.mnesia_lock,
-        applications=state.became,
-        began_at=state.started_at,
+        applications=state.application_states,
+        started_at=state.started_at,
         usage=state.usage,
         global_locks=state.global_locks,
         lock_waiters=state.lock_waiters,

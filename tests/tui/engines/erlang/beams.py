@@ -54,7 +54,7 @@ class Beam:
                     return found.removeprefix("=> ")
         raise AssertionError(f"{self.name} has ended")
 
-    async def does(self, expression: str) -> str:
+    async def evaluate(self, expression: str) -> str:
         """Evaluate an Erlang expression on the node."""
         assert self.process.stdin is not None
         self.process.stdin.write(f"{expression}.\n".encode())
@@ -64,7 +64,7 @@ class Beam:
     async def until(self, expression: str, wanted: str) -> None:
         """Wait until an expression has the expected value."""
         deadline = monotonic() + WITHIN_S
-        while (said := await self.does(expression)) != wanted:
+        while (said := await self.evaluate(expression)) != wanted:
             assert monotonic() < deadline, f"{self.name}: {expression} is {said}, not {wanted}"
             await asyncio.sleep(0.05)
 

@@ -23,13 +23,15 @@ HUNG_SERVER = replace(SERVER, takes_none=True, taken=0.0)
 SLOW_SERVER = replace(SERVER, queue=30_000, taken=10.0, grows=False)
 
 
-def node(name, *, apart=(), databases=(), **fields):
-    """Return the responses of a node that is connected to all but `apart`.
+def node(name, *, disconnected=(), mnesia_nodes=(), **fields):
+    """Return the responses of a node that is connected to all but `disconnected`.
 
-    `databases` are the nodes where Mnesia runs, and `fields` replace fields of the result.
+    `mnesia_nodes` are the nodes where Mnesia runs, and `fields` replace fields of the result.
     """
-    schema = ALL if databases else frozenset()
-    answers = BeamAnswers(ALL - {name, *apart}, databases=frozenset(databases), schema=schema)
+    schema = ALL if mnesia_nodes else frozenset()
+    answers = BeamAnswers(
+        ALL - {name, *disconnected}, mnesia_nodes=frozenset(mnesia_nodes), schema=schema
+    )
     return answers._replace(**fields)
 
 
@@ -39,11 +41,11 @@ def nodes(*names, **options):
 
 def without_d(**fields):
     """Return a cluster where Mnesia runs on a, b and c, which have lost the connection to d."""
-    return nodes(A, B, C, apart=(D,), databases=(A, B, C), **fields)
+    return nodes(A, B, C, disconnected=(D,), mnesia_nodes=(A, B, C), **fields)
 
 
 def one_link_missing():
-    return {A: node(A, apart=(C,)), B: node(B), C: node(C, apart=(A,)), D: node(D)}
+    return {A: node(A, disconnected=(C,)), B: node(B), C: node(C, disconnected=(A,)), D: node(D)}
 
 
 def with_processes(**processes):
@@ -66,7 +68,7 @@ def with_lock(transaction):
     holder = (Atom("tid"), transaction, Pid(Atom(B), 620, 0, 7))
     waiter = (Atom("tid"), 30, Pid(Atom(A), 9, 0, 7))
     reply = (2, [Atom("score")] * 2, [waiter, (Atom("tid"), 31, None)], [waiter, holder])
-    return changed(nodes(*ALL, databases=ALL), A, lock=mnesia_lock((Atom("value"), reply, [])))
+    return changed(nodes(*ALL, mnesia_nodes=ALL), A, lock=mnesia_lock((Atom("value"), reply, [])))
 
 
 def in_memory(*names):
@@ -78,13 +80,15 @@ def on_disk(*names):
 
 
 def _d_hangs(tables, **reads):
-    return nodes(A, B, C, databases=ALL, tables=tables, reads=reads), UnreachableNodes(stuck=ONLY_D)
+    return nodes(A, B, C, mnesia_nodes=ALL, tables=tables, reads=reads), UnreachableNodes(
+        hung=ONLY_D
+    )
 
 
 def _c_split_off(**tables):
     options = {"schema": ALL - {D}, "tables": tables}
-    rest = nodes(A, B, databases=(A, B), refused=frozenset(("sess",)), **options)
-    return (rest | nodes(C, databases=(C,), **options),)
+    rest = nodes(A, B, mnesia_nodes=(A, B), refused=frozenset(("sess",)), **options)
+    return (rest | nodes(C, mnesia_nodes=(C,), **options),)
 
 
 def _servers_wait_for_c():
@@ -98,19 +102,20 @@ def _servers_wait_for_c():
 
 _IDLE = NodeApplications()
 _BARE = NodeApplications(runs=frozenset(("kernel",)))
-_GAVE_UP = NodeApplications(gave_up=QUIZ)
+_GAVE_UP = NodeApplications(crashed=QUIZ)
 _SCHEMA_KEPT = NodeApplications(schema_kept=True)
 _MNESIA_RAN = NodeApplications(left_code=frozenset(("mnesia",)))
-_D_DEAD = UnreachableNodes(missed=ONLY_D)
-_D_DROPPED = UnreachableNodes(stuck=ONLY_D, missed=ONLY_D)
+_D_DEAD = UnreachableNodes(down_members=ONLY_D)
+_D_DROPPED = UnreachableNodes(hung=ONLY_D, down_members=ONLY_D)
 _NO_EPMD = "no port mapper (epmd) answers at h"
 _SESSIONS_ON_D = without_d(refused=frozenset(("sess",)), tables={"sess": in_memory(D)})
 _MAJORITY = {"maj": MnesiaTable(frozenset((A, B, C)), majority=True)}
 
 SCENARIOS = {
-    "mnesia split": (nodes(A, B, databases=(A, B)) | nodes(C, D, databases=(C, D)),),
+    "mnesia split": (nodes(A, B, mnesia_nodes=(A, B)) | nodes(C, D, mnesia_nodes=(C, D)),),
     "mnesia split, disconnected": (
-        nodes(A, B, apart=(C, D), databases=(A, B)) | nodes(C, D, apart=(A, B), databases=(C, D)),
+        nodes(A, B, disconnected=(C, D), mnesia_nodes=(A, B))
+        | nodes(C, D, disconnected=(A, B), mnesia_nodes=(C, D)),
     ),
     "mnesia split, one side has a RAM table": _c_split_off(sess=in_memory(C)),
     "mnesia split, both sides have RAM tables": _c_split_off(
@@ -120,32 +125,33 @@ SCENARIOS = {
     "copy holder never seen": (without_d(),),
     "copy holder dead": (without_d(), _D_DEAD),
     "two copy holders dead": (
-        nodes(A, apart=(D,), databases=(A, B)),
-        UnreachableNodes(missed=ALL - {A, B}),
+        nodes(A, disconnected=(D,), mnesia_nodes=(A, B)),
+        UnreachableNodes(down_members=ALL - {A, B}),
     ),
-    "copy holder stuck": (without_d(), UnreachableNodes(stuck=ONLY_D)),
+    "copy holder stuck": (without_d(), UnreachableNodes(hung=ONLY_D)),
     "copy holder stuck and dropped": (without_d(), _D_DROPPED),
     "newest copy dead": (without_d(refused=QUIZ), _D_DEAD),
     "newest copy stuck": (
-        nodes(A, B, apart=(C, D), databases=(A, B), schema=ALL - {D}, refused=QUIZ),
-        UnreachableNodes(stuck=frozenset((C,)), missed=frozenset((C,))),
+        nodes(A, B, disconnected=(C, D), mnesia_nodes=(A, B), schema=ALL - {D}, refused=QUIZ),
+        UnreachableNodes(hung=frozenset((C,)), down_members=frozenset((C,))),
     ),
     "newest copy stopped": (
-        nodes(A, B, databases=(A, B), schema=ALL - {D}, refused=QUIZ) | nodes(C, schema=ALL - {D}),
+        nodes(A, B, mnesia_nodes=(A, B), schema=ALL - {D}, refused=QUIZ)
+        | nodes(C, schema=ALL - {D}),
     ),
     "newest copies dead and stopped": (
-        nodes(A, B, databases=(A, B), refused=QUIZ) | nodes(C),
+        nodes(A, B, mnesia_nodes=(A, B), refused=QUIZ) | nodes(C),
         _D_DEAD,
     ),
-    "table loading": (changed(nodes(*ALL, databases=ALL), A, refused=QUIZ),),
+    "table loading": (changed(nodes(*ALL, mnesia_nodes=ALL), A, refused=QUIZ),),
     "only copy stuck": (_SESSIONS_ON_D, _D_DROPPED),
     "only copy lost": (_SESSIONS_ON_D, _D_DEAD),
     "no table majority": (
-        nodes(A, apart=(B, C), databases=(A, D), tables=_MAJORITY)
-        | nodes(D, databases=(A, D), tables=_MAJORITY),
-        UnreachableNodes(missed=frozenset((B, C))),
+        nodes(A, disconnected=(B, C), mnesia_nodes=(A, D), tables=_MAJORITY)
+        | nodes(D, mnesia_nodes=(A, D), tables=_MAJORITY),
+        UnreachableNodes(down_members=frozenset((B, C))),
     ),
-    "table majority left": (nodes(A, B, D, databases=(A, B, D), tables=_MAJORITY),),
+    "table majority left": (nodes(A, B, D, mnesia_nodes=(A, B, D), tables=_MAJORITY),),
     "hung node has no copies": _d_hangs({"game": on_disk(A, B)}),
     "hung node, copies unknown": _d_hangs({}),
     "hung node has all tables": _d_hangs({"quiz": on_disk(A, D)}),
@@ -162,19 +168,19 @@ SCENARIOS = {
         with_applications(a=_MNESIA_RAN, b=_IDLE, c=_IDLE, d=_IDLE),
     ),
     "one link missing": (one_link_missing(),),
-    "other cookie": (nodes(A, B, C, apart=(D,)), UnreachableNodes(other_cookie=ONLY_D), ALL),
-    "only in epmd": (nodes(A, B, C, apart=(D,)), ALL_RESPOND, ALL),
-    "former peer": (changed(nodes(A, B, C, apart=(D,)), A, apart=ONLY_D),),
+    "other cookie": (nodes(A, B, C, disconnected=(D,)), UnreachableNodes(other_cookie=ONLY_D), ALL),
+    "only in epmd": (nodes(A, B, C, disconnected=(D,)), ALL_RESPOND, ALL),
+    "former peer": (changed(nodes(A, B, C, disconnected=(D,)), A, disconnected=ONLY_D),),
     "node isolated": (
-        nodes(A, B, C, apart=(D,)) | {D: BeamAnswers(frozenset(), alone_of=ALL - {D})},
+        nodes(A, B, C, disconnected=(D,)) | {D: BeamAnswers(frozenset(), expected_peers=ALL - {D})},
     ),
-    "node stuck": (nodes(A, B, C), UnreachableNodes(stuck=ONLY_D)),
+    "node stuck": (nodes(A, B, C), UnreachableNodes(hung=ONLY_D)),
     "node full": (nodes(A, B, C), UnreachableNodes(full=ONLY_D)),
     "connection lost": (nodes(A, B, C), UnreachableNodes(lost={D: "no route to h"})),
-    "never reached": (nodes(A, B, C), UnreachableNodes(unmet=ONLY_D)),
-    "specified node down": (nodes(A, B, C, apart=(D,)), UnreachableNodes(absent={D: ""})),
+    "never reached": (nodes(A, B, C), UnreachableNodes(never_reached=ONLY_D)),
+    "specified node down": (nodes(A, B, C, disconnected=(D,)), UnreachableNodes(absent={D: ""})),
     "specified node unreachable": (
-        nodes(A, B, C, apart=(D,)),
+        nodes(A, B, C, disconnected=(D,)),
         UnreachableNodes(
             absent={D: f"{_NO_EPMD}, so d@h is not found"}, short_causes={D: _NO_EPMD}
         ),

@@ -282,15 +282,15 @@ async def test_stray_signals_are_ignored() -> None:
 
 @pytest.mark.slow
 async def test_arbitrary_responses_do_not_break_the_adapter() -> None:
-    chance = Random(7)
+    rng = Random(7)
     pairs: list[Term] = [Atom(NAME), 1]
     junk: list[Term] = [*ZOO, REFUSED, pairs]
 
     def anything(call: Call) -> Term:
         # An invalid node list would make the adapter wait a second before it retries.
-        if call[1] == "nodes" and chance.random() < 0.9:
+        if call[1] == "nodes" and rng.random() < 0.9:
             return [Atom(OTHER), Atom(""), Atom("no host"), 7]
-        return chance.choice(junk) if chance.random() < 0.8 else plain(NAME)(call)
+        return rng.choice(junk) if rng.random() < 0.8 else plain(NAME)(call)
 
     for _ in range(40):
         async with Fake(NAME, anything).up() as fake, watched(fake) as adapter:

@@ -103,7 +103,7 @@ async def test_nodes_without_epmd_are_discovered_and_their_exit_is_detected(tmp_
         first, second = await asyncio.gather(
             *(start_node(cluster, name, "-erl_epmd_port", str(port)) for name in names)
         )
-        assert await first.does(f"net_kernel:connect_node('{second.name}')") == "true"
+        assert await first.evaluate(f"net_kernel:connect_node('{second.name}')") == "true"
         async with opened(f"{cluster.address(first.name)}&port={port}") as adapter:
             await until(adapter, lambda poll: len(poll.rows) == 2)
         async with opened(cluster.address(f"{first.name}:{port}")) as adapter:
@@ -140,7 +140,7 @@ async def test_several_adapters_connect_at_once_with_names_from_the_pool(tmp_pat
                 await stack.enter_async_context(opened(cluster.address(NAME))) for _ in "ab"
             ]
             await asyncio.gather(*(until(a, lambda poll: bool(poll.rows)) for a in adapters))
-        assert await node.does("length(nodes(hidden))") == str(POOL_SIZE)
+        assert await node.evaluate("length(nodes(hidden))") == str(POOL_SIZE)
 
 
 @pytest.mark.real

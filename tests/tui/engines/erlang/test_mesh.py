@@ -10,10 +10,10 @@ ALIVE, DEAD = MemberState.ALIVE, MemberState.DEAD
 
 
 def listing(
-    *others: NodeId, apart: tuple[NodeId, ...] = (), everybody: bool = True
+    *others: NodeId, disconnected: tuple[NodeId, ...] = (), connects_all: bool = True
 ) -> ConnectedNodes:
     """Return a node's connected peers and the peers that it only knows by name."""
-    return ConnectedNodes(frozenset(others), frozenset(apart), everybody)
+    return ConnectedNodes(frozenset(others), frozenset(disconnected), connects_all)
 
 
 def states(
@@ -58,12 +58,18 @@ def test_missing_link_is_detected_on_the_first_poll() -> None:
 
 
 def test_disconnected_sides_that_know_each_other_are_a_split() -> None:
-    rows = states(ErlangMesh(), 0, a=listing(apart=(B, C)), b=listing(C, apart=(A,)), c=listing(B))
+    rows = states(
+        ErlangMesh(),
+        0,
+        a=listing(disconnected=(B, C)),
+        b=listing(C, disconnected=(A,)),
+        c=listing(B),
+    )
     assert rows == {"a": {"b": DEAD, "c": DEAD}, "b": {"a": DEAD, "c": ALIVE}, "c": {"b": ALIVE}}
 
 
 def test_specified_node_is_dead_only_for_peers_that_know_it() -> None:
-    rows = states(ErlangMesh((A, C)), 0, a=listing(B, apart=(C,)), b=listing(A))
+    rows = states(ErlangMesh((A, C)), 0, a=listing(B, disconnected=(C,)), b=listing(A))
     assert rows == {"a": {"b": ALIVE, "c": DEAD}, "b": {"a": ALIVE}}
 
 
@@ -77,7 +83,11 @@ def test_new_node_has_a_grace_period_to_connect_to_all_peers() -> None:
 
 
 def test_missing_link_is_ignored_without_a_full_mesh() -> None:
-    some = {"a": listing(B, apart=(C,), everybody=False), "b": listing(A, C), "c": listing(B)}
+    some = {
+        "a": listing(B, disconnected=(C,), connects_all=False),
+        "b": listing(A, C),
+        "c": listing(B),
+    }
     assert states(ErlangMesh(), 0, **some)["a"] == {"b": ALIVE}
 
 

@@ -33,9 +33,9 @@ def test_each_reported_value_has_a_line() -> None:
         release="27",
         version="15.2.7",
         names=(ProcessCount("leader", 1, 1), ProcessCount("game:7", 0, 1)),
-        names_all=2,
+        names_total=2,
         groups=(ProcessCount("chat", 2, 5),),
-        groups_all=30,
+        groups_total=30,
         applications={"elixir": "1.14.0", "horde": "0.9.0", "kernel": "8.5"},
         mnesia_nodes=("a@h", "b@h"),
         mnesia_tables=4,
@@ -60,7 +60,7 @@ def test_each_reported_value_has_a_line() -> None:
 
 @pytest.mark.wording
 def test_counted_and_undecodable_values_have_lines() -> None:
-    answers = ErlangAnswers(groups=(), groups_all=100_001, unread={"global:registered_names"})
+    answers = ErlangAnswers(groups=(), groups_total=100_001, unread={"global:registered_names"})
     assert dict(extras(answers)) == {
         "pg groups": "100,001 (too many to list)",
         "not understood": "global:registered_names",

@@ -55,7 +55,7 @@ async def linked(nodes: list[Beam]) -> None:
     """Connect every node to every other node."""
     for place, node in enumerate(nodes):
         for other in nodes[:place]:
-            assert await node.does(f"net_kernel:connect_node('{other.name}')") == "true"
+            assert await node.evaluate(f"net_kernel:connect_node('{other.name}')") == "true"
     for node in nodes:
         await node.until("length(nodes())", str(len(nodes) - 1))
 
@@ -96,7 +96,7 @@ class Watch:
         """Return whether this many nodes agree and are healthy."""
         return all_agree(self.view, now(), count)
 
-    def held(self, observer: NodeId, subject: NodeId) -> MemberState | None:
+    def state_of(self, observer: NodeId, subject: NodeId) -> MemberState | None:
         """Return the state of one node according to another."""
         node = self.view.nodes.get(observer)
         belief = node.beliefs.get(subject) if node is not None else None
@@ -112,7 +112,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
     async with beams(tmp_path) as some:
         nodes = await three(some)
         await linked(nodes)
-        assert await nodes[2].does("global:register_name(room, self())") == "yes"
+        assert await nodes[2].evaluate("global:register_name(room, self())") == "yes"
         watch = Watch(some.address(N1))  # The adapter discovers n2 and n3 through n1.
         watch.source.start()
         try:
@@ -121,7 +121,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
             nodes[2].process.kill()
             await watch.until(
                 "n3 dead for both",
-                lambda: watch.held(N1, N3) is DEAD and watch.held(N2, N3) is DEAD,
+                lambda: watch.state_of(N1, N3) is DEAD and watch.state_of(N2, N3) is DEAD,
             )
             assert "not-connected" not in watch.codes
             # A new adapter doesn't know that n3 ran a workload.
@@ -182,7 +182,7 @@ async def test_closed_remote_shell_raises_no_alarm(tmp_path: Path) -> None:
             nodes[2].process.kill()
             await watch.until(
                 "n3 has left",
-                lambda: {watch.held(N1, N3), watch.held(N2, N3)} == {MemberState.LEFT},
+                lambda: {watch.state_of(N1, N3), watch.state_of(N2, N3)} == {MemberState.LEFT},
             )
             assert status(watch.view, now()).reasons == []
         finally:
@@ -200,7 +200,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
         try:
             await watch.until("three that agree", lambda: watch.agree(3))
             for other in (N1, N2):  # Partition n3, which keeps running.
-                await nodes[2].does(f"erlang:disconnect_node('{other}')")
+                await nodes[2].evaluate(f"erlang:disconnect_node('{other}')")
             sides = {
                 (N1, N3): DEAD,
                 (N2, N3): DEAD,
@@ -210,7 +210,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             }
             await watch.until(
                 "two sides",
-                lambda: all(watch.held(*pair) is state for pair, state in sides.items()),
+                lambda: all(watch.state_of(*pair) is state for pair, state in sides.items()),
             )
             assert not agreement(watch.view, now()).all
             assert not watch.agree(3)
@@ -226,8 +226,8 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
                 {},  # n3 has already forgotten its former peers, so it reports no states.
             )
             assert view.nodes[N1].beliefs[N2].state is ALIVE
-            await nodes[2].does(f"net_kernel:connect_node('{N1}')")
-            await nodes[2].does(f"net_kernel:connect_node('{N2}')")
+            await nodes[2].evaluate(f"net_kernel:connect_node('{N1}')")
+            await nodes[2].evaluate(f"net_kernel:connect_node('{N2}')")
             await watch.until("three that agree again", lambda: watch.agree(3))
             await watch.until("the return of n3", lambda: watch.view.nodes[N3].incarnation >= 1)
         finally:
@@ -243,19 +243,19 @@ async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> N
         assert all(not node.beliefs for node in view.nodes.values()), "they know of nobody"
         assert [code for code, _ in reasons(view, now())] == ["unconnected"]
         for node in nodes:
-            assert await node.does("nodes()") == "[]"
+            assert await node.evaluate("nodes()") == "[]"
             assert re.fullmatch(
-                r"\['remsh-masterless-[0-9a-f]{4}@[^']+'\]", await node.does("nodes(hidden)")
+                r"\['remsh-masterless-[0-9a-f]{4}@[^']+'\]", await node.evaluate("nodes(hidden)")
             )
         await source.close()
         for node in nodes:
             await node.until("nodes(hidden)", "[]")
         await linked(nodes)
-        before = [await node.does(RESTS) for node in nodes]
+        before = [await node.evaluate(RESTS) for node in nodes]
         source = ForeignSource(some.address(N2))
         for _ in range(3):
             await source.look()
-        assert [await node.does(RESTS) for node in nodes] == before
+        assert [await node.evaluate(RESTS) for node in nodes] == before
         await source.close()
 
 
@@ -279,8 +279,8 @@ end)
 async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         node = await some.node(N1)
-        await node.does(" ".join(TRACES.split()))
-        await node.does("global:register_name(leader, self())")
+        await node.evaluate(" ".join(TRACES.split()))
+        await node.evaluate("global:register_name(leader, self())")
         source = ForeignSource(some.address(N1))
         tell = "begin tracer_here ! {tell, self()}, receive {seen, All} -> All end end"
         all_kinds = {("erlang", "nodes", ""), ("global", "whereis_name", "leader")}
@@ -289,7 +289,7 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
         while not all_kinds <= set(calls) or not any(f == "expr" for _, f, _ in calls):
             assert monotonic() < deadline, calls
             await source.look()
-            said = await node.does(tell)
+            said = await node.evaluate(tell)
             assert "something_else" not in said
             calls = re.findall(r"\{asked,(\w+),(\w+),\[([^\]]*)\]\}", said)
             assert len(calls) == said.count("asked")
@@ -333,7 +333,7 @@ async def test_paused_node_times_out_while_its_peers_are_still_polled(tmp_path: 
             await watch.until("three that agree", lambda: watch.agree(3))
             nodes[1].process.send_signal(signal.SIGSTOP)
             await watch.until("n2 silent", lambda: not watch.view.nodes[N2].connected)
-            assert watch.held(N1, N2) is ALIVE, "Erlang has not noticed"
+            assert watch.state_of(N1, N2) is ALIVE, "Erlang has not noticed"
             view, at, _ = await poll_once(some.address(N1))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("member-away", [N2])
@@ -353,22 +353,22 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         one, two = await asyncio.gather(some.node(N1), some.node(N2))
         await linked([one, two])
-        await one.does("global:register_name(leader, self())")
+        await one.evaluate("global:register_name(leader, self())")
         await two.until("global:registered_names()", "[leader]")
         for node in (one, two):
-            await node.does("pg:start_link()")
-        await one.does("pg:join(chat, self())")
-        await two.does("pg:join(chat, self())")
+            await node.evaluate("pg:start_link()")
+        await one.evaluate("pg:join(chat, self())")
+        await two.evaluate("pg:join(chat, self())")
         await one.until("length(pg:get_members(chat))", "2")
-        sizes = await one.does("{ets:info(pg, size), ets:info(global_names, size)}")
+        sizes = await one.evaluate("{ets:info(pg, size), ets:info(global_names, size)}")
         assert sizes == "{1,1}", "as many as there are: by these very many are not asked for"
         # Mnesia starts only if the package erlang-mnesia is installed.
-        stored = await one.does("mnesia:start()") == "ok"
+        stored = await one.evaluate("mnesia:start()") == "ok"
         child = "#{id => N, start => {gen_event, start_link, []}}"
-        await one.does(
+        await one.evaluate(
             f"[supervisor:start_child(kernel_safe_sup, {child}) || N <- lists:seq(1, 99)]"
         )
-        children = await one.does("length(supervisor:which_children(kernel_safe_sup))")
+        children = await one.evaluate("length(supervisor:which_children(kernel_safe_sup))")
         source = ForeignSource(some.address(N1))
         view = await seen(source, N1, N2)
         while not view.nodes[N1].applications:  # The supervision trees are read in the background.
@@ -376,13 +376,13 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
         first, second = (dict(view.nodes[name].extras) for name in (N1, N2))
         on_first = ErlangAnswers(
             names=(ProcessCount("leader", 1, 1),),
-            names_all=1,
+            names_total=1,
             groups=(ProcessCount("chat", 1, 2),),
-            groups_all=1,
+            groups_total=1,
             mnesia_nodes=(N1,) if stored else (),
             mnesia_tables=1,
         )
-        on_second = ErlangAnswers(names=(ProcessCount("leader", 0, 1),), names_all=1)
+        on_second = ErlangAnswers(names=(ProcessCount("leader", 0, 1),), names_total=1)
         assert set(extras(on_first)) <= set(first.items())
         assert set(extras(on_second)) <= set(second.items())
         assert ("Mnesia" in first) == stored
@@ -409,11 +409,11 @@ async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reporte
         nodes = await three(some, *never)
         await linked(nodes)
         for node in nodes:
-            assert await node.does("application:start(mnesia)") == "ok"
+            assert await node.evaluate("application:start(mnesia)") == "ok"
         others = f"['{N2}','{N3}']"
-        assert "ok" in await nodes[0].does(f"mnesia:change_config(extra_db_nodes, {others})")
+        assert "ok" in await nodes[0].evaluate(f"mnesia:change_config(extra_db_nodes, {others})")
         for other in (N1, N2):
-            await nodes[2].does(f"erlang:disconnect_node('{other}')")
+            await nodes[2].evaluate(f"erlang:disconnect_node('{other}')")
         await nodes[2].until("length(mnesia:system_info(running_db_nodes))", "1")
         await nodes[0].until("length(mnesia:system_info(running_db_nodes))", "2")
         await linked(nodes)
@@ -421,8 +421,8 @@ async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reporte
         (reason,) = status(view, at).reasons
         assert reason.word == "data-diverges"
         assert view.troubles[0].subcode.startswith("mnesia-split")
-        await nodes[2].does("application:stop(mnesia)")
-        await nodes[2].does(f"erlang:disconnect_node('{N1}')")
+        await nodes[2].evaluate("application:stop(mnesia)")
+        await nodes[2].evaluate(f"erlang:disconnect_node('{N1}')")
         view, at, _ = await poll_once(some.address(N1))
         words = [reason.word for reason in status(view, at).reasons]
         assert words[:2] == ["copies-missing", "links-missing"]
@@ -447,20 +447,20 @@ async def test_stopped_application_on_a_running_node_is_reported(tmp_path: Path)
         one, two = await asyncio.gather(some.node(N1, *place), some.node(N2))
         await linked([one, two])
         for node in (one, two):
-            assert await node.does(" ".join(QUIZ.split())) == "ok"
+            assert await node.evaluate(" ".join(QUIZ.split())) == "ok"
         view, at, _ = await poll_once(some.address(N1))
         assert status(view, at).reasons == []
-        await two.does("exit(whereis(quiz_top), kill)")
+        await two.evaluate("exit(whereis(quiz_top), kill)")
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert (reason.word, reason.nodes) == ("application-stopped", [N2])
         assert diagnoses(view) == [("stopped-on-some-nodes", (N2,))]
         assert "`quiz`" in verdict(view, at).text
-        await two.does("application:start(quiz)")
-        if await one.does("mnesia:create_schema([node()])") != "ok":
+        await two.evaluate("application:start(quiz)")
+        if await one.evaluate("mnesia:create_schema([node()])") != "ok":
             return  # The package erlang-mnesia is not installed.
-        await one.does("mnesia:start()")
-        await one.does("mnesia:stop()")
+        await one.evaluate("mnesia:start()")
+        await one.evaluate("mnesia:stop()")
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert (reason.word, reason.nodes) == ("queries-refused", [N1])
@@ -477,22 +477,22 @@ def assert_mailbox_stuck(view: ClusterView, at: int, process: str, messages: int
 async def test_stuck_mailbox_is_reported(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         node = await some.node(N1)
-        await node.does("register('Elixir.Quiz.Router', spawn(timer, sleep, [infinity]))")
-        await node.does("length(['Elixir.Quiz.Router' ! N || N <- lists:seq(1, 20000)])")
+        await node.evaluate("register('Elixir.Quiz.Router', spawn(timer, sleep, [infinity]))")
+        await node.evaluate("length(['Elixir.Quiz.Router' ! N || N <- lists:seq(1, 20000)])")
         view, at, _ = await poll_once(some.address(N1))
         assert_mailbox_stuck(view, at, "Quiz.Router", 20_000)
         first = max(view.nodes[N1].processes, key=lambda row: row.queue)
         assert (first.name, first.now) == ("Quiz.Router", "timer:sleep/1")
-        await node.does("exit(whereis('Elixir.Quiz.Router'), kill)")
-        await node.does("element(1, gen_event:start({local, quiz_events}))")
-        await node.does("sys:suspend(quiz_events)")
-        await node.does("length([quiz_events ! N || N <- lists:seq(1, 200)])")
+        await node.evaluate("exit(whereis('Elixir.Quiz.Router'), kill)")
+        await node.evaluate("element(1, gen_event:start({local, quiz_events}))")
+        await node.evaluate("sys:suspend(quiz_events)")
+        await node.evaluate("length([quiz_events ! N || N <- lists:seq(1, 200)])")
         view, at, _ = await poll_once(some.address(N1))
         assert_mailbox_stuck(view, at, "quiz_events", 200)
-        await node.does("exit(whereis(quiz_events), kill)")
-        await node.does("element(1, gen_event:start({local, busy_events}))")
+        await node.evaluate("exit(whereis(quiz_events), kill)")
+        await node.evaluate("element(1, gen_event:start({local, busy_events}))")
         loops = "fun(_, _, _) -> (fun Again() -> Again() end)() end"
-        await node.does(f"sys:install(busy_events, {{{loops}, nothing}})")
-        await node.does("length([busy_events ! N || N <- lists:seq(0, 200)])")
+        await node.evaluate(f"sys:install(busy_events, {{{loops}, nothing}})")
+        await node.evaluate("length([busy_events ! N || N <- lists:seq(0, 200)])")
         view, at, _ = await poll_once(some.address(N1))
         assert_mailbox_stuck(view, at, "busy_events", 200)  # The node is busy in an endless loop.

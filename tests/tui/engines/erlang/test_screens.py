@@ -67,7 +67,7 @@ SAID = ErlangAnswers(
     release="25",
     version="13.1.5",
     names=(ProcessCount("leader", 1, 1),),
-    names_all=1,
+    names_total=1,
     applications={"elixir": "1.14.0", "libcluster": "3.3.1"},
 )
 

@@ -28,11 +28,11 @@ async def test_undecodable_response_does_not_close_the_connection(
         return [LATER] if call[1] in odd else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: line_for(look, groups_all=1) is not None)
+        look = await until(adapter, lambda look: line_for(look, groups_total=1) is not None)
         assert shows(look, unread={"global:registered_names"})
-        assert line_for(look, names_all=1) is None
+        assert line_for(look, names_total=1) is None
         odd.clear()
-        look = await until(adapter, lambda look: line_for(look, names_all=1) is not None)
+        look = await until(adapter, lambda look: line_for(look, names_total=1) is not None)
         assert line_for(look, unread={"any"}) is None
         assert (len(fake.callers), fake.hung_up) == (1, 0)
 
@@ -45,9 +45,9 @@ async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
         return counts.get(str(call[2][0]), 0) if call[:2] == ("ets", "info") else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: line_for(look, groups_all=1) is not None)
-        assert shows(look, groups=(), groups_all=100_001)
-        assert (line_for(look, names_all=1) or "").startswith("2, ")
+        look = await until(adapter, lambda look: line_for(look, groups_total=1) is not None)
+        assert shows(look, groups=(), groups_total=100_001)
+        assert (line_for(look, names_total=1) or "").startswith("2, ")
         assert {("global", "registered_names", 0)} == kinds(fake) & {
             ("global", "registered_names", 0),
             ("pg", "which_groups", 0),

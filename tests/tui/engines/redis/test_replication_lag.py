@@ -10,11 +10,11 @@ from cluster.values.members import NodeId
 from tui.engines.redis.replies import (
     NodesLine,
     ReplicationOffset,
-    behind,
     bus_queue_rows,
     parse_cluster_nodes,
     parse_link_queues,
     parse_shard_offsets,
+    replication_lag,
     replication_rows,
 )
 
@@ -80,9 +80,9 @@ def test_a_link_counts_when_it_has_something_to_send() -> None:
 
 
 def test_replica_lag_is_the_difference_of_the_offsets() -> None:
-    assert behind(online(900), online(400)) == 500
-    assert behind(online(400), online(900)) == 0
-    assert behind(None, online(1)) is None
+    assert replication_lag(online(900), online(400)) == 500
+    assert replication_lag(online(400), online(900)) == 0
+    assert replication_lag(None, online(1)) is None
 
 
 def test_master_names_its_successor_only_if_a_failover_would_lose_much() -> None:

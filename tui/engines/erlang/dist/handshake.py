@@ -387,10 +387,10 @@ class Challenge(Struct, frozen=True):
     name: str
 
 
-def encode_name_message(myself: CallerIdentity) -> bytes:
+def encode_name_message(identity: CallerIdentity) -> bytes:
     """Encode the first handshake message, which identifies the inspector."""
-    raw = myself.name.encode()
-    return b"N" + pack(">QIH", FLAGS, myself.creation, len(raw)) + raw
+    raw = identity.name.encode()
+    return b"N" + pack(">QIH", FLAGS, identity.creation, len(raw)) + raw
 
 
 def parse_handshake_status(raw: bytes, node: str) -> bool:
@@ -436,20 +436,22 @@ def parse_challenge(raw: bytes, node: str) -> Challenge:
     return Challenge(flags, challenge, creation, name)
 
 
-def proof(cookie: str, challenge: int) -> bytes:
+def challenge_digest(cookie: str, challenge: int) -> bytes:
     """Return the digest that responds to a challenge and proves knowledge of the cookie."""
     return md5(f"{cookie}{challenge}".encode("latin-1", "replace"), usedforsecurity=False).digest()
 
 
-def reply(cookie: str, challenge: int, ours: int) -> bytes:
+def reply(cookie: str, challenge: int, own_challenge: int) -> bytes:
     """Encode the reply to the peer's handshake challenge. The reply contains a digest that proves
     knowledge of the cookie, and a new challenge for the peer.
     """
-    return b"r" + pack(">I", ours) + proof(cookie, challenge)
+    return b"r" + pack(">I", own_challenge) + challenge_digest(cookie, challenge)
 
 
-def verify_challenge_ack(raw: bytes, cookie: str, ours: int, node: str) -> None:
+def verify_challenge_ack(raw: bytes, cookie: str, own_challenge: int, node: str) -> None:
     """Raise ErlangError unless the peer's acknowledgement proves that it knows the cookie."""
-    if raw[:1] != b"a" or not compare_digest(raw[1 : 1 + DIGEST], proof(cookie, ours)):
+    if raw[:1] != b"a" or not compare_digest(
+        raw[1 : 1 + DIGEST], challenge_digest(cookie, own_challenge)
+    ):
         short = f"{node} could not prove that it knows the cookie"
         raise ErlangError(f"{short}, so masterless closed the connection", "auth", short)

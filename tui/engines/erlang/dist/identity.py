@@ -25,7 +25,7 @@ CREATIONS: Final = (4, 1 << 31)
 """Range of the creation number, which distinguishes connections that use the same name."""
 
 
-def caller_names(chance: Random, host: str) -> Iterator[CallerIdentity]:
+def caller_names(rng: Random, host: str) -> Iterator[CallerIdentity]:
     """Yield client identities by cycling through the pool of node names for `host`. Each identity
     has a new creation number.
 
@@ -33,9 +33,9 @@ def caller_names(chance: Random, host: str) -> Iterator[CallerIdentity]:
     same name, the node aborts one of them.
     """
     host_name = re.sub(r"[^A-Za-z0-9._:-]", "-", host)[:64] or "localhost"
-    for index in count(chance.randrange(POOL_SIZE)):
+    for index in count(rng.randrange(POOL_SIZE)):
         name = f"{CALLER}{index % POOL_SIZE:04x}@{host_name}"
-        yield CallerIdentity(name, chance.randrange(*CREATIONS))
+        yield CallerIdentity(name, rng.randrange(*CREATIONS))
 
 
 def loopback_host_for(node: str) -> str:

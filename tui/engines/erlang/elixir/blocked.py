@@ -21,8 +21,8 @@ from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.programs import NEWEST_LINKS, QUEUED_CALLS, STARTING_CHILD, SUSPECTS
 from tui.engines.erlang.elixir.remote import Remote
 from tui.engines.erlang.readers.processes import (
-    details,
     function_text,
+    parse_property_list,
     registered,
     resolve_initial_call,
 )
@@ -164,7 +164,7 @@ class BlockedReader:
         labels: dict[Pid, tuple[str, str]] = {}
         for process, info, initial_call in zip(processes, infos, initial_calls, strict=False):
             if isinstance(info, list):
-                properties = details(info)
+                properties = parse_property_list(info)
                 name = registered(properties)
                 function = function_text(resolve_initial_call(properties, initial_call))
                 labels[process] = name, name or function

@@ -79,8 +79,8 @@ class ApplicationMonitor:
         for node in self._nodes.values():
             reader, answers = node.reader, node.member.responses
             hordes = (_summarize(horde, reader.names.get(horde.label)) for horde in reader.hordes)
-            answers.held = replace(
-                answers.held,
+            answers.libraries = replace(
+                answers.libraries,
                 hordes=tuple(hordes),
                 rings=tuple(reader.rings.layouts),
                 pubsubs=tuple(reader.pubsubs),
@@ -170,9 +170,9 @@ def _state_of(node: _Node, at: int) -> ApplicationState:
     return ApplicationState(
         connected=node.listing.nodes,
         hidden=node.listing.hidden,
-        connects_all=node.listing.everybody,
+        connects_all=node.listing.connects_all,
         applications=frozenset(answers.applications),
-        is_changing=reader.is_stopping or bool(answers.became.starting),
+        is_changing=reader.is_stopping or bool(answers.application_states.starting),
         is_new=at - answers.started_at < READY_US,
         registered=reader.registered,
         hordes={horde.label: horde for horde in reader.hordes},

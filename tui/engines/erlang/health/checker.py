@@ -8,7 +8,7 @@
 - An application was started but is no longer running.
 - A process receives more messages than it handles.
 - A node is near its limit of atoms, processes or ports.
-- Running nodes are not connected to each other (see `health_links`).
+- Running nodes are not connected to each other (see `links`).
 - A node has a different cookie, or is registered in epmd but not connected.
 - A node is connected to its peers but doesn't respond to the inspector.
 
@@ -77,7 +77,11 @@ class ErlangHealthChecker:
         self._tracker = FindingTracker()
 
     def check(
-        self, answers: Answers, unheard: UnreachableNodes, registered: frozenset[NodeId], at: int
+        self,
+        answers: Answers,
+        unreachable: UnreachableNodes,
+        registered: frozenset[NodeId],
+        at: int,
     ) -> tuple[tuple[Finding, ...], bool]:
         """Run the health checks on one poll, and return the problems found and a flag.
 
@@ -85,22 +89,22 @@ class ErlangHealthChecker:
         nodes that are registered with epmd on the cluster's hosts.
         """
         linked = frozenset(name for state in answers.values() for name in state.connected)
-        stuck = unheard.stuck & linked
+        stuck = unreachable.hung & linked
         # A broker manages Mnesia, its applications and its connections itself.
         brokers = {name: state for name, state in answers.items() if state.broker}
         others = {name: state for name, state in answers.items() if not state.broker}
         candidates = (
-            *find_broker_problems(answers, unheard),
+            *find_broker_problems(answers, unreachable),
             *find_blocked_metadata({} if stuck else brokers),
             *erlang_mnesia.find_mnesia_partitions(others),
-            *erlang_mnesia.find_unavailable_tables(others, unheard.stuck),
+            *erlang_mnesia.find_unavailable_tables(others, unreachable.hung),
             *erlang_mnesia.find_hanging_operations(others, stuck),
-            *erlang_mnesia.find_tables_without_majority(others, unheard.stuck),
+            *erlang_mnesia.find_tables_without_majority(others, unreachable.hung),
             *erlang_mnesia.find_stopped_mnesia(others),
-            *_find_stuck_nodes(answers, stuck),
-            *_find_lost_nodes(unheard, linked),
-            *_find_absent_nodes(unheard),
-            *erlang_mnesia.find_missing_replicas(others, unheard),
+            *_find_hung_nodes(answers, stuck),
+            *_find_lost_nodes(unreachable, linked),
+            *_find_absent_nodes(unreachable),
+            *erlang_mnesia.find_missing_replicas(others, unreachable),
             *_find_starting_applications(others, at),
             *_find_stopped_applications(others),
             *_find_missing_applications(others),
@@ -109,11 +113,11 @@ class ErlangHealthChecker:
             *health_links.find_incompatible_nodes(answers),
             *health_links.find_isolated_nodes(others),
             *health_links.find_missing_links(answers),
-            *_find_cookie_mismatches(answers, unheard.other_cookie - linked),
-            *_find_unconnected_nodes(answers, registered - unheard.other_cookie),
-            *_find_full_nodes(unheard.full & linked),
-            *_find_unreachable_peers(unheard.unmet & linked),
-            *_find_former_peers(answers, registered | unheard.other_cookie),
+            *_find_cookie_mismatches(answers, unreachable.other_cookie - linked),
+            *_find_unconnected_nodes(answers, registered - unreachable.other_cookie),
+            *_find_full_nodes(unreachable.full & linked),
+            *_find_unreachable_peers(unreachable.never_reached & linked),
+            *_find_former_peers(answers, registered | unreachable.other_cookie),
         )
         findings, unsettled = self._tracker.update(
             (
@@ -137,13 +141,13 @@ class ErlangHealthChecker:
 # --- unreachable nodes ----------------------------------------------------------------------------
 
 
-def _find_stuck_nodes(answers: Answers, names: frozenset[NodeId]) -> Iterator[Finding]:
+def _find_hung_nodes(answers: Answers, names: frozenset[NodeId]) -> Iterator[Finding]:
     if names:
         impact = f"Calls to {joined(sorted(names))} hang"
         subject = "it is" if len(names) == 1 else "they are"
-        notices_s = max(state.notices_s for state in answers.values())
+        detection_s = max(state.detection_s for state in answers.values())
         short = f"{subject} paused or hung"
-        cause = f"{short}; peers will detect this within {notices_s} s"
+        cause = f"{short}; peers will detect this within {detection_s} s"
         yield Finding(
             "member-away",
             impact,
@@ -154,23 +158,23 @@ def _find_stuck_nodes(answers: Answers, names: frozenset[NodeId]) -> Iterator[Fi
         )
 
 
-def _find_lost_nodes(unheard: UnreachableNodes, linked: frozenset[NodeId]) -> Iterator[Finding]:
-    for name in sorted(linked & {*unheard.lost}):
+def _find_lost_nodes(unreachable: UnreachableNodes, linked: frozenset[NodeId]) -> Iterator[Finding]:
+    for name in sorted(linked & {*unreachable.lost}):
         yield Finding(
             "member-away",
             f"{name} is no longer reachable",
-            unheard.lost[name],
+            unreachable.lost[name],
             (name,),
-            short_cause=unheard.short_causes.get(name, ""),
+            short_cause=unreachable.short_causes.get(name, ""),
             subcode="connection-lost",
         )
 
 
-def _find_absent_nodes(unheard: UnreachableNodes) -> Iterator[Finding]:
+def _find_absent_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
     """Report the nodes that the user listed but that are down or unreachable. Every listed node is
     expected to be running.
     """
-    if down := sorted(name for name, cause in unheard.absent.items() if not cause):
+    if down := sorted(name for name, cause in unreachable.absent.items() if not cause):
         verb, pronoun = ("is", "it") if len(down) == 1 else ("are", "them")
         impact = f"{joined(down)} {verb} not running"
         start = f"start {pronoun}"
@@ -182,14 +186,14 @@ def _find_absent_nodes(unheard: UnreachableNodes) -> Iterator[Finding]:
             short_step=start,
             subcode="node-down",
         )
-    for name, cause in sorted(unheard.absent.items()):
+    for name, cause in sorted(unreachable.absent.items()):
         if cause:
             yield Finding(
                 "member-away",
                 f"{name} is unreachable",
                 cause,
                 (name,),
-                short_cause=unheard.short_causes.get(name, ""),
+                short_cause=unreachable.short_causes.get(name, ""),
                 subcode="node-unreachable",
             )
 
@@ -230,7 +234,9 @@ def _find_former_peers(answers: Answers, running: frozenset[NodeId]) -> Iterator
     linked = {name for state in answers.values() for name in (*state.connected, *state.hidden)}
     known = running.union(linked, answers)
     former_peers = {
-        name: state.apart - known for name, state in answers.items() if state.apart - known
+        name: state.disconnected - known
+        for name, state in answers.items()
+        if state.disconnected - known
     }
     if former_peers:
         gone = frozenset[NodeId]().union(*former_peers.values())
@@ -251,7 +257,7 @@ def _find_starting_applications(answers: Answers, at: int) -> Iterator[Finding]:
     """
     nodes_by_application: dict[str, list[NodeId]] = {}
     for name, state in sorted(answers.items()):
-        ready = not state.began_at or at - state.began_at >= READY_US
+        ready = not state.started_at or at - state.started_at >= READY_US
         for application in state.applications.starting if ready else ():
             nodes_by_application.setdefault(application, []).append(name)
     for application, names in sorted(nodes_by_application.items()):
@@ -283,7 +289,7 @@ def _find_missing_applications(answers: Answers) -> Iterator[Finding]:
             continue
         (peer_applications,) = peers
         known = applications.elsewhere.union(
-            applications.gave_up, applications.stopped, applications.left_code
+            applications.crashed, applications.stopped, applications.left_code
         )
         missing = sorted(peer_applications - applications.runs - known - TOOLS - {MNESIA})
         if missing and applications.runs and applications.runs < peer_applications:
@@ -309,7 +315,7 @@ def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
     known = dict.fromkeys(
         application
         for b in states.values()
-        for application in (*b.stopped, *sorted(b.gave_up | b.left_code))
+        for application in (*b.stopped, *sorted(b.crashed | b.left_code))
         if application != MNESIA
     )
     groups: dict[tuple[tuple[NodeId, ...], tuple[NodeId, ...]], list[str]] = {}
@@ -321,7 +327,7 @@ def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
             sorted(
                 name
                 for name, b in states.items()
-                if application in b.gave_up.union(b.stopped)
+                if application in b.crashed.union(b.stopped)
                 or (running_on and application in b.left_code)
             )
         )

@@ -50,7 +50,7 @@ def connect_step(answers: Answers, sources: Iterable[NodeId], targets: Iterable[
     return ""
 
 
-def sides_of(answers: Answers) -> list[list[NodeId]]:
+def partition_sides(answers: Answers) -> list[list[NodeId]]:
     """Split the responding nodes into groups of connected nodes, and return the largest group
     first.
     """
@@ -63,7 +63,7 @@ def find_incompatible_nodes(answers: Answers) -> Iterator[Finding]:
     """Report nodes that cannot join the cluster because of their naming mode (short or long names)
     or their distribution protocol.
     """
-    largest, *others = sides_of(answers) or [[]]
+    largest, *others = partition_sides(answers) or [[]]
     for side in others:
         if connect_step(answers, largest, side):
             continue
@@ -93,7 +93,7 @@ def find_isolated_nodes(answers: Answers) -> Iterator[Finding]:
     never joined.
     """
     for name, state in sorted(answers.items()):
-        others = sorted(state.alone_of & answers.keys())
+        others = sorted(state.expected_peers & answers.keys())
         if step := connect_step(answers, others, [name]):
             verb = "is" if len(others) == 1 else "are"
             impact = f"{name} is running, but {joined(others)} {verb} not connected to it"
@@ -116,7 +116,7 @@ def find_missing_links(answers: Answers) -> Iterator[Finding]:
         (first, second)
         for first, second in combinations(sorted(answers), 2)
         if first not in answers[second].connected and second not in answers[first].connected
-        if answers[first].everybody and answers[second].everybody
+        if answers[first].connects_all and answers[second].connects_all
         if answers[first].connected & answers[second].connected
     ]
     if not pairs:
@@ -139,7 +139,7 @@ def recovery_notes(answers: Answers) -> tuple[tuple[str, str], ...]:
     condition = RECOVERY_NOTES[0][0]
     if any(state.broker for state in answers.values()):
         return ((condition, "repair the network between the RabbitMQ nodes"),)
-    largest, *others = sides_of(answers) or [[]]
+    largest, *others = partition_sides(answers) or [[]]
     if steps := [step for side in others if (step := connect_step(answers, largest, side))]:
         return (condition, f"run {' and '.join(steps)}"), *RECOVERY_NOTES[1:]
     return () if others else RECOVERY_NOTES

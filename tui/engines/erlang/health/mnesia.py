@@ -50,7 +50,7 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     has one.
     """
     running = _mnesia_nodes(answers)
-    hung = stuck.intersection(*[frozenset(n for s in running.values() for n in s.databases)])
+    hung = stuck.intersection(*[frozenset(n for s in running.values() for n in s.mnesia_nodes)])
     if not hung:
         return
     tables = _all_tables(running)
@@ -89,12 +89,12 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     )
 
 
-def find_blocking_locks(answers: Answers, stuck: frozenset[NodeId]) -> Iterator[CandidateFinding]:
+def find_blocking_locks(answers: Answers, hung: frozenset[NodeId]) -> Iterator[CandidateFinding]:
     """Yield a candidate finding for each transaction whose locks block other transactions.
 
     A transaction keeps its locks until it ends, and waiting for a lock has no timeout.
     """
-    if any(find_hanging_operations(answers, stuck)):
+    if any(find_hanging_operations(answers, hung)):
         # The stuck node is the root cause, because transactions that wait for it keep their locks.
         return
     locks_by_holder: dict[tuple[NodeId, str, int], list[MnesiaLock]] = {}
@@ -123,13 +123,13 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
     other. Each affected schema gets one finding.
     """
     running = _mnesia_nodes(answers)
-    if len({state.databases for state in running.values()}) < 2:
+    if len({state.mnesia_nodes for state in running.values()}) < 2:
         return
     for schema in connected_components(
         running, lambda x, y: y in running[x].schema or x in running[y].schema
     ):
         sides = connected_components(
-            schema, lambda x, y: y in running[x].databases or x in running[y].databases
+            schema, lambda x, y: y in running[x].mnesia_nodes or x in running[y].mnesia_nodes
         )
         if len(sides) < 2:
             continue
@@ -156,10 +156,10 @@ def _plan_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Diagnosis:
     that exists on only one side of the partition.
     """
     tables = _all_tables(running)
-    up = frozenset(name for state in running.values() for name in state.databases)
+    up = frozenset(name for state in running.values() for name in state.mnesia_nodes)
     memory_only: list[set[str]] = []
     for side in sides:
-        side_nodes = frozenset(name for node in side for name in running[node].databases)
+        side_nodes = frozenset(name for node in side for name in running[node].mnesia_nodes)
         memory_only.append(
             {name for name, table in tables.items() if _is_lost_with(table, side_nodes, up)}
         )
@@ -268,7 +268,7 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
 
 
 def _plan_table_recovery(
-    away: list[NodeId],
+    unavailable: list[NodeId],
     hung: list[NodeId],
     stopped: list[NodeId],
     tables: int,
@@ -278,7 +278,7 @@ def _plan_table_recovery(
     """Return advice on how to bring back the nodes that have the newest replicas of unavailable
     tables.
 
-    `away` lists all those nodes. `hung` lists the ones that are unresponsive, and `stopped` the
+    `unavailable` lists all those nodes. `hung` lists the ones that are unresponsive, and `stopped` the
     ones that run without Mnesia. `memory_only` contains the tables that existed only in the memory
     of these nodes.
     """
@@ -293,31 +293,31 @@ def _plan_table_recovery(
         )
     if memory_only:
         cause = f"{_format_tables(memory_only)} {'was' if len(memory_only) == 1 else 'were'} only in memory there"
-        start = f"start {'Mnesia on ' if away == stopped else ''}{joined(away)}"
+        start = f"start {'Mnesia on ' if unavailable == stopped else ''}{joined(unavailable)}"
         return _Diagnosis(
             "only-copy-lost", cause, f"{start}, and repopulate {_pronoun(memory_only)}"
         )
-    if away == stopped:
+    if unavailable == stopped:
         have = "has" if len(stopped) == 1 else "have"
         start = f"start Mnesia on {joined(stopped)} ({shell.call('mnesia', 'start')})"
         return _Diagnosis("newest-copy-stopped", "", f"{start}, which {have} {copies}", start)
-    gone = [name for name in away if name not in hung and name not in stopped]
-    if len(away) == 1 and gone:
-        return _Diagnosis("newest-copy-down", f"{away[0]} has {copies}", "start it")
-    if away == gone:
+    gone = [name for name in unavailable if name not in hung and name not in stopped]
+    if len(unavailable) == 1 and gone:
+        return _Diagnosis("newest-copy-down", f"{unavailable[0]} has {copies}", "start it")
+    if unavailable == gone:
         cause = "their newest copies are on nodes that are down"
-        return _Diagnosis("newest-copy-down", cause, f"start {joined(away)}")
+        return _Diagnosis("newest-copy-down", cause, f"start {joined(unavailable)}")
     subcode = "newest-copy-stuck" if hung else "newest-copy-down-or-stopped"
     return _Diagnosis(subcode, "", *_recovery_steps(gone, hung, stopped))
 
 
 def _recovery_steps(
-    gone: list[NodeId], hung: list[NodeId], stopped: list[NodeId]
+    down: list[NodeId], hung: list[NodeId], stopped: list[NodeId]
 ) -> tuple[str, str, str]:
     """Return advice on how to bring table replicas back online, as the texts `next_step`,
     `short_step` and `first_step`.
     """
-    steps = [f"start {joined(gone)}"] if gone else []
+    steps = [f"start {joined(down)}"] if down else []
     steps += [f"start Mnesia on {joined(stopped)}"] if stopped else []
     if not hung:
         return ", ".join(steps), steps[0] if len(steps) > 1 else "", ""
@@ -335,7 +335,7 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     tables_by_node: dict[NodeId, set[str]] = {}
     for name, table in _all_tables(running).items():
         for node, state in running.items():
-            reachable = len(table.copies & state.databases)
+            reachable = len(table.copies & state.mnesia_nodes)
             if table.majority and 2 * reachable <= len(table.copies) and name not in state.refused:
                 tables_by_node.setdefault(node, set()).add(name)
     if not tables_by_node:
@@ -363,7 +363,7 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
 
 
 def _mnesia_nodes(answers: Answers) -> Answers:
-    return {name: state for name, state in answers.items() if state.databases}
+    return {name: state for name, state in answers.items() if state.mnesia_nodes}
 
 
 def _all_tables(running: Answers) -> dict[str, MnesiaTable]:
@@ -385,21 +385,21 @@ def _pronoun(tables: Set[str]) -> str:
 
 def _missing_replica_nodes(answers: Answers) -> list[NodeId]:
     """Return the nodes in Mnesia's schema on which Mnesia is not running."""
-    schema = {name for state in answers.values() if state.databases for name in state.schema}
-    return sorted(schema.difference(n for state in answers.values() for n in state.databases))
+    schema = {name for state in answers.values() if state.mnesia_nodes for name in state.schema}
+    return sorted(schema.difference(n for state in answers.values() for n in state.mnesia_nodes))
 
 
-def find_missing_replicas(answers: Answers, unheard: UnreachableNodes) -> Iterator[Finding]:
+def find_missing_replicas(answers: Answers, unreachable: UnreachableNodes) -> Iterator[Finding]:
     """Yield findings for nodes that have table replicas but no longer run Mnesia. Stuck and dead
     nodes come first.
     """
     refused = (
-        *find_unavailable_tables(answers, unheard.stuck),
-        *find_tables_without_majority(answers, unheard.stuck),
+        *find_unavailable_tables(answers, unreachable.hung),
+        *find_tables_without_majority(answers, unreachable.hung),
     )
     away = {*_missing_replica_nodes(answers)}.difference(*(finding.nodes for finding in refused))
     still = f"{joined(sorted(answers))} still {'responds' if len(answers) == 1 else 'respond'}"
-    if silent := sorted(away & unheard.stuck):
+    if silent := sorted(away & unreachable.hung):
         is_single = len(silent) == 1
         impact = f"{joined(silent)} {'is' if is_single else 'are'} paused or hung; {still}"
         restart = f"kill and restart {'it' if is_single else 'them'}"
@@ -411,7 +411,7 @@ def find_missing_replicas(answers: Answers, unheard: UnreachableNodes) -> Iterat
             short_step=restart,
             subcode="copy-holder-stuck",
         )
-    if gone := sorted(away & unheard.missed - unheard.stuck):
+    if gone := sorted(away & unreachable.down_members - unreachable.hung):
         verb, pronoun, possessive = (
             ("is", "it", "its") if len(gone) == 1 else ("are", "them", "their")
         )
@@ -426,7 +426,7 @@ def find_missing_replicas(answers: Answers, unheard: UnreachableNodes) -> Iterat
             short_step=start,
             subcode="copy-holder-dead",
         )
-    if stopped := sorted(away - unheard.missed - unheard.stuck):
+    if stopped := sorted(away - unreachable.down_members - unreachable.hung):
         possessive = "its table copies" if len(stopped) == 1 else "their table copies"
         impact = f"Mnesia is not running on {joined(stopped)}"
         yield Finding(
@@ -444,13 +444,13 @@ def find_stopped_mnesia(answers: Answers) -> Iterator[Finding]:
     While Mnesia runs elsewhere, `find_missing_replicas` covers the nodes in its schema. A node
     outside that schema is assumed to have been removed on purpose, unless Mnesia crashed on it.
     """
-    runs = any(state.databases for state in answers.values())
+    runs = any(state.mnesia_nodes for state in answers.values())
     missed = {*_missing_replica_nodes(answers)}
     down = {
         name: state.applications
         for name, state in sorted(answers.items())
-        if not state.databases and name not in missed
-        if not runs or MNESIA in state.applications.gave_up
+        if not state.mnesia_nodes and name not in missed
+        if not runs or MNESIA in state.applications.crashed
     }
     refused = "Mnesia reads and writes fail"
     if with_schema := [name for name, applications in down.items() if applications.schema_kept]:
@@ -471,7 +471,7 @@ def find_stopped_mnesia(answers: Answers) -> Iterator[Finding]:
         name
         for name, applications in down.items()
         if name not in with_schema
-        and MNESIA in applications.gave_up.union(applications.stopped, applications.left_code)
+        and MNESIA in applications.crashed.union(applications.stopped, applications.left_code)
     ]:
         stopped = "it has stopped"
         yield Finding(

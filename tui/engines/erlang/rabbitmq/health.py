@@ -51,11 +51,11 @@ class _Cluster:
         state = self.nodes[observer]
         return frozenset(
             name
-            for name in {observer, *state.connected} - self.unreachable.stuck
+            for name in {observer, *state.connected} - self.unreachable.hung
             if (
                 self.brokers[name].phase == "running"
                 if name in self.brokers
-                else not state.databases or name in state.databases
+                else not state.mnesia_nodes or name in state.mnesia_nodes
             )
         )
 
@@ -75,12 +75,12 @@ def find_broker_problems(answers: Answers, unreachable: UnreachableNodes) -> Ite
 def _find_partitions(cluster: _Cluster) -> Iterator[Finding]:
     """Report running members whose metadata stores have stopped replicating to each other."""
     nodes, brokers = cluster.nodes, cluster.brokers
-    running = [name for name in cluster.in_phase("running") if nodes[name].databases]
+    running = [name for name in cluster.in_phase("running") if nodes[name].mnesia_nodes]
     for members in connected_components(
         running, lambda x, y: y in brokers[x].members and x in brokers[y].members
     ):
         kept, *others = connected_components(
-            members, lambda x, y: y in nodes[x].databases or x in nodes[y].databases
+            members, lambda x, y: y in nodes[x].mnesia_nodes or x in nodes[y].mnesia_nodes
         )
         if not others:
             continue
@@ -191,7 +191,7 @@ def _find_queues_without_majority(cluster: _Cluster) -> Iterator[Finding]:
         f"{_format_queues(queues)} {'is' if is_single else 'are'} unavailable",
         f"{'it has' if is_single else 'they have'} no majority of replicas online",
         tuple(offline or crashed or sorted(members)),
-        must_start=tuple(name for name in offline if name in cluster.unreachable.missed),
+        must_start=tuple(name for name in offline if name in cluster.unreachable.down_members),
         next_step=step,
         subcode="rabbitmq-no-queue-majority",
     )
@@ -222,7 +222,9 @@ def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
             subcode="rabbitmq-stopped",
         )
     if starting := cluster.in_phase("starting"):
-        absent = sorted(cluster.members.intersection(cluster.unreachable.missed).union(stopped))
+        absent = sorted(
+            cluster.members.intersection(cluster.unreachable.down_members).union(stopped)
+        )
         yield Finding(
             "application-stopped",
             f"RabbitMQ is still starting on {joined(starting)}",
@@ -246,7 +248,7 @@ def _find_missing_members(cluster: _Cluster) -> Iterator[Finding]:
     serving = [cluster.serving_peers(name) for name in cluster.in_phase("running")]
     linked = {name for state in cluster.nodes.values() for name in state.connected}
     missing = (cluster.members - cluster.brokers.keys()).difference(*serving)
-    hung = missing & cluster.unreachable.stuck
+    hung = missing & cluster.unreachable.hung
     if dropped := sorted(hung - linked):
         yield Finding(
             "member-away",

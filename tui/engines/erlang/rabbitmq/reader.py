@@ -39,13 +39,13 @@ _TABLE_CALLS: Final = tuple(
 _QUEUES: Final = "RabbitMQ's quorum queues and streams"
 
 
-async def read_broker(node: NodeId, ask: Ask) -> tuple[Broker | None, dict[str, str]]:
+async def read_broker(node: NodeId, send_calls: Ask) -> tuple[Broker | None, dict[str, str]]:
     """Read the state of the RabbitMQ broker on a node.
 
     Return the state and a dictionary with the reason for each skipped check. The state is None if
     the node has no broker.
     """
-    (setting,) = await ask([_PARTITION_HANDLING])
+    (setting,) = await send_calls([_PARTITION_HANDLING])
     match setting:
         case ("ok", Atom() as handling) | ("ok", (Atom() as handling, *_)):
             pass
@@ -54,16 +54,18 @@ async def read_broker(node: NodeId, ask: Ask) -> tuple[Broker | None, dict[str, 
         case _:
             handling = None
     # A release that has no such setting is recognized by its top supervisor.
-    if handling is None and not isinstance((await ask([whereis(Atom("rabbit_sup"))]))[0], Pid):
+    if handling is None and not isinstance(
+        (await send_calls([whereis(Atom("rabbit_sup"))]))[0], Pid
+    ):
         return None, {}
-    running, booting, restarter, status = await ask([*_PHASE_CALLS])
+    running, booting, restarter, status = await send_calls([*_PHASE_CALLS])
     if running not in ("true", "false"):
         return None, {}
     members = node_names(status[0]) if isinstance(status, tuple) and status else frozenset[NodeId]()
     broker = Broker(_phase(running, booting, restarter), str(handling or "ignore"), members)
     if broker.phase != "running":
         return broker, {}
-    return await _read_running_broker(node, ask, broker)
+    return await _read_running_broker(node, send_calls, broker)
 
 
 def _phase(running: CallAnswer, booting: CallAnswer, restarter: CallAnswer) -> Phase:

@@ -25,8 +25,8 @@ from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.readers.processes import (
     Run,
-    details,
     function_text,
+    parse_property_list,
     plain_name,
     registered,
     resolve_initial_call,
@@ -97,26 +97,30 @@ class TreeReader:
     its own reader.
     """
 
-    def __init__(self, node: str, run: Run, serve: Serve) -> None:
+    def __init__(self, node: str, evaluate: Run, call_server: Serve) -> None:
         self._node = node
-        self._run = run
-        self._serve = serve
+        self._run = evaluate
+        self._serve = call_server
         self._pid_by_name: dict[str, Pid] = {}
         """The process that each registered name belonged to when it was last seen."""
         self._restarts: dict[str, int] = {}
 
-    async def read(self, versions: Mapping[str, str], count: int) -> tuple[RunningApplication, ...]:
+    async def read(
+        self, versions: Mapping[str, str], process_count: int
+    ) -> tuple[RunningApplication, ...]:
         """Return the running applications with their supervision trees, or an empty tuple if the
         node can't report them.
 
-        `versions` maps each application to its version, and `count` is the node's process count.
+        `versions` maps each application to its version, and `process_count` is the node's process count.
         """
         names = list(versions)[:APPLICATIONS_MAX]
         (masters,) = await self._evaluate(MASTERS, [*map(Atom, names)], 1)
         if len(masters) != len(names):
             return ()
         master_pids = [pid if isinstance(pid, Pid) else None for pid in masters]
-        tree = await self._read_levels([pid for pid in master_pids if pid is not None], count)
+        tree = await self._read_levels(
+            [pid for pid in master_pids if pid is not None], process_count
+        )
         self._track_restarts(tree.processes)
         return tuple(
             RunningApplication(name, versions[name], tuple(self._walk_tree(tree, master)))
@@ -135,7 +139,7 @@ class TreeReader:
             case _:
                 return [[] for _ in range(parts)]
 
-    async def _read_levels(self, masters: list[Pid], count: int) -> _Tree:
+    async def _read_levels(self, masters: list[Pid], process_count: int) -> _Tree:
         """Read the supervision trees below the application masters, one level at a time."""
         tree = _Tree()
         level: dict[Pid, Pid | None] = dict.fromkeys(masters)
@@ -143,7 +147,7 @@ class TreeReader:
         master_of = {master: master for master in masters}
         reported = dict.fromkeys(masters, 0)
         for depth in range(DEPTH_MAX):
-            links = await self._read_children(level, tree.processes, count)
+            links = await self._read_children(level, tree.processes, process_count)
             next_level: dict[Pid, Pid | None] = {}
             for process, children in links.items():
                 kept = [pid for pid in children.first if pid not in master_of]
@@ -169,7 +173,7 @@ class TreeReader:
         return tree
 
     async def _read_children(
-        self, level: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], count: int
+        self, level: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], process_count: int
     ) -> dict[Pid, _Links]:
         """Return the children of each supervisor at one depth of the supervision tree. `level` maps
         each of these supervisors to its parent.
@@ -181,7 +185,7 @@ class TreeReader:
                 if not 0 <= active <= WIDE:
                     wide[process] = _Links(active, [])
         if wide:
-            sampled, parents = await self._evaluate(SAMPLED, max(1, count // 2), 2)
+            sampled, parents = await self._evaluate(SAMPLED, max(1, process_count // 2), 2)
             for process, parent in zip(sampled, parents, strict=False):
                 match process, parent:
                     case Pid(), (_, Pid() as supervisor) if supervisor in wide:
@@ -216,7 +220,7 @@ class TreeReader:
         """Return the details of the given processes, omitting those that have exited."""
         infos, initial_calls = await self._evaluate(DESCRIBED_SUPERVISED, [*pids], 2)
         return {
-            process: _parse_process(details(info), initial_call)
+            process: _parse_process(parse_property_list(info), initial_call)
             for process, info, initial_call in zip(pids, infos, initial_calls, strict=False)
             if isinstance(info, list)
         }
@@ -257,7 +261,7 @@ class TreeReader:
 
 def _active_count(response: CallAnswer | None) -> int:
     """Return the number of active children in a `count_children` response, or -1 if it is missing."""
-    counts = details(response) if isinstance(response, list) else {}
+    counts = parse_property_list(response) if isinstance(response, list) else {}
     active = counts.get("active")
     return active if isinstance(active, int) else -1
 

@@ -84,36 +84,36 @@ class LibraryState(Struct, frozen=True):
     """The names of the Phoenix.PubSub instances."""
 
 
-def library_lines(held: LibraryState) -> Iterator[tuple[str, str]]:
+def library_lines(libraries: LibraryState) -> Iterator[tuple[str, str]]:
     """Yield a (label, value) line for each library instance."""
-    for horde in held.hordes:
+    for horde in libraries.hordes:
         yield f"Horde {strip_elixir_prefix(horde.name)}", _format_horde(horde)
-    if held.swarm is not None:
-        yield "Swarm", _format_names(held.swarm)
-    for tracker in held.trackers:
+    if libraries.swarm is not None:
+        yield "Swarm", _format_names(libraries.swarm)
+    for tracker in libraries.trackers:
         description = "presences unreadable"
         if tracker.presences != UNKNOWN:
             here = f", {tracker.here} here" if tracker.here != UNKNOWN else ""
             description = f"{counted(tracker.presences, 'presence')}{here}; "
             description += counted(tracker.shards, "shard")
         yield f"Phoenix {strip_elixir_prefix(tracker.name)}", description
-    if held.topologies:
+    if libraries.topologies:
         yield (
             "libcluster",
             format_name_list(
-                [f"{topology.name} using {topology.strategy}" for topology in held.topologies]
+                [f"{topology.name} using {topology.strategy}" for topology in libraries.topologies]
             ),
         )
 
 
-def libraries_read(held: LibraryState) -> set[str]:
+def libraries_read(libraries: LibraryState) -> set[str]:
     """Return the names of the library applications whose state was read."""
     states = {
-        "horde": held.hordes,
-        "swarm": held.swarm,
-        "phoenix_pubsub": held.trackers or held.pubsubs,
-        "libring": held.rings,
-        "libcluster": held.topologies,
+        "horde": libraries.hordes,
+        "swarm": libraries.swarm,
+        "phoenix_pubsub": libraries.trackers or libraries.pubsubs,
+        "libring": libraries.rings,
+        "libcluster": libraries.topologies,
     }
     return {application for application, state in states.items() if state}
 
@@ -181,38 +181,40 @@ Spell = Callable[[Term], str]
 class Servers:
     """Calls server processes on a node, and backs off from those that don't respond."""
 
-    def __init__(self, ask: Ask, clock: Callable[[], float]) -> None:
-        self._call = ask
+    def __init__(self, send_calls: Ask, clock: Callable[[], float]) -> None:
+        self._call = send_calls
         self._clock = clock
         self._backoff: dict[RemoteCall, tuple[float, float]] = {}
         """For each failed call, the earliest retry time and the current backoff, in seconds."""
 
-    async def call(self, question: RemoteCall) -> CallAnswer | None:
+    async def call(self, request: RemoteCall) -> CallAnswer | None:
         """Call a server process, and return its response. Return None if the call fails, or is
         skipped because it failed recently.
         """
         now = self._clock()
-        retry_at, previous_backoff_s = self._backoff.get(question, (now, 0.0))
+        retry_at, previous_backoff_s = self._backoff.get(request, (now, 0.0))
         if now < retry_at:
             return None
         try:
-            response = (await self._call([question]))[0]
+            response = (await self._call([request]))[0]
         except ErlangError:  # If the whole node is unresponsive, the next poll detects that.
             backoff_s = 2 * previous_backoff_s or BACKOFF_INITIAL_S
-            self._backoff[question] = (self._clock() + backoff_s, backoff_s)
+            self._backoff[request] = (self._clock() + backoff_s, backoff_s)
             return None
-        self._backoff.pop(question, None)
+        self._backoff.pop(request, None)
         return response
 
 
 class LibraryReader:
     """Reads the cluster libraries of one node for the lifetime of one connection."""
 
-    def __init__(self, node: str, ask: Ask, clock: Callable[[], float], spell: Spell) -> None:
+    def __init__(
+        self, node: str, send_calls: Ask, clock: Callable[[], float], format_name: Spell
+    ) -> None:
         self._node = node
-        self._call = ask
-        self._format_name = spell
-        self._servers = Servers(ask, clock)
+        self._call = send_calls
+        self._format_name = format_name
+        self._servers = Servers(send_calls, clock)
 
     async def read(
         self, registered: Collection[Atom], applications: Collection[str]

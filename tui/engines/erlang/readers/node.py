@@ -221,7 +221,7 @@ class NodeReader:
         state.broker, state.broker_skipped = await read_broker(self.name, self._call)
         state.applications = versions((await self._call([remote_calls.APPLICATIONS]))[0])
         applications = await stopped.read()
-        state.became = applications or state.became
+        state.application_states = applications or state.application_states
         self.record_check("the applications", applications is not None)
 
     async def read_limits_and_locks(self) -> None:
@@ -246,13 +246,13 @@ class NodeReader:
             state.lost = frozenset(tuple(node_names(pair)) for pair in items(pairs))
         registered_names = atoms(registered)
         on_registered(registered)
-        state.names_all, state.names = await self._read_name_counts(
+        state.names_total, state.names = await self._read_name_counts(
             names, remote_calls.NAMES, remote_calls.global_whereis
         )
-        state.groups_all, state.groups = await self._read_name_counts(
+        state.groups_total, state.groups = await self._read_name_counts(
             groups, remote_calls.GROUPS, remote_calls.members_of
         )
-        state.held = await self._libraries.read(registered_names, state.applications)
+        state.libraries = await self._libraries.read(registered_names, state.applications)
 
     async def _read_tables(self) -> None:
         """Read the largest ETS tables and the port count."""

@@ -63,8 +63,8 @@ class ProcessReader:
     portion of the processes.
     """
 
-    def __init__(self, run: Run) -> None:
-        self._run = run
+    def __init__(self, evaluate: Run) -> None:
+        self._run = evaluate
         self._offset = 1
         self._top_rates: dict[Pid, int] = {}
         """The current top processes, each with its latest rate of reductions per second."""
@@ -73,8 +73,8 @@ class ProcessReader:
         self.waits: Mapping[str, frozenset[str]] = {}
         """The servers that each stuck process is waiting for, as "NODE PROCESS" or "NODE NAME"."""
 
-    async def read(self, count: int) -> tuple[ProcessRow, ...]:
-        """Return the `TOP` processes by each metric. `count` is the node's process count."""
+    async def read(self, process_count: int) -> tuple[ProcessRow, ...]:
+        """Return the `TOP` processes by each metric. `process_count` is the node's process count."""
         response = await self._run(BUSIEST, [(Atom("From"), self._offset)])
         match response:
             case (
@@ -86,7 +86,7 @@ class ProcessReader:
             case _:  # The process list may have shrunk below the scan offset, so start over.
                 self._offset = 1
                 return ()
-        self._offset = self._offset + SLICE if self._offset + SLICE <= count else 1
+        self._offset = self._offset + SLICE if self._offset + SLICE <= process_count else 1
         seconds = max(1, end - start) / 1e6
         queue_lengths = {process: value for value, process in _ranked_processes(queues)}
         rates = dict.fromkeys(
@@ -262,18 +262,22 @@ def _ranked_processes(entries: list[Term]) -> Iterator[tuple[int, Pid]]:
                 pass
 
 
-def details(info: list[Term]) -> dict[str, Term]:
+def parse_property_list(info: list[Term]) -> dict[str, Term]:
     """Convert a property list, `[{Item, Value}, ...]`, to a dictionary."""
     return {
         str(entry[0]): entry[1] for entry in info if isinstance(entry, tuple) and len(entry) == 2
     }
 
 
-def resolve_initial_call(info: Mapping[str, Term], begun: Term) -> Term:
+def resolve_initial_call(info: Mapping[str, Term], translated_call: Term) -> Term:
     """Return the function with which a process started. The value that `proc_lib` recorded takes
     precedence.
     """
-    return info.get("initial_call", begun) if begun == UNKNOWN_INITIAL_CALL else begun
+    return (
+        info.get("initial_call", translated_call)
+        if translated_call == UNKNOWN_INITIAL_CALL
+        else translated_call
+    )
 
 
 def registered(info: Mapping[str, Term]) -> str:
@@ -288,7 +292,7 @@ def _format_pid(process: Pid) -> str:
 
 
 def _parse_process_row(process: Pid, info: list[Term], initial_call: Term, rate: int) -> ProcessRow:
-    properties = details(info)
+    properties = parse_property_list(info)
     queue, memory = (properties.get(item) for item in ("message_queue_len", "memory"))
     return ProcessRow(
         process=_format_pid(process),

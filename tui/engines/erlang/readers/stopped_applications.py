@@ -49,7 +49,7 @@ class NodeApplications(Struct, frozen=True):
     """Distributed applications (the `distributed` setting of `kernel`), which run on only one of
     several nodes.
     """
-    gave_up: frozenset[str] = frozenset()
+    crashed: frozenset[str] = frozenset()
     """Applications that terminated and that OTP will not restart."""
     stopped: tuple[str, ...] = ()
     """Applications that ran in an earlier poll and were stopped or not restarted, most recently
@@ -70,9 +70,9 @@ class StoppedReader:
     before, even after the node restarts.
     """
 
-    def __init__(self, node: str, ask: Ask) -> None:
+    def __init__(self, node: str, send_calls: Ask) -> None:
         self._node = node
-        self._call = ask
+        self._call = send_calls
         self._seen_running: tuple[str, ...] = ()
 
     async def read(self) -> NodeApplications | None:
@@ -103,7 +103,7 @@ class StoppedReader:
         }
         active = {*map(str, running)} | waiting
         started = {str(name): start_type for name, start_type in pairs(sections["started"])}
-        gave_up = {
+        crashed = {
             name for name, start_type in started.items() if start_type == "temporary"
         } - active
         idle = _names(sections["loaded"]) - active - {*started} - TOOLS
@@ -122,7 +122,7 @@ class StoppedReader:
         return NodeApplications(
             runs=frozenset(runs),
             elsewhere=elsewhere,
-            gave_up=frozenset(gave_up),
+            crashed=frozenset(crashed),
             stopped=stopped,
             starting=starting,
             left_code=frozenset(left_code),
@@ -162,24 +162,24 @@ class StoppedReader:
         return exists == "true"
 
 
-def pairs(answer: CallAnswer) -> list[tuple[Atom, Term]]:
+def pairs(response: CallAnswer) -> list[tuple[Atom, Term]]:
     """Return the first two elements of each tuple in a list, skipping tuples that don't start with
     an atom.
     """
     return [
         (item[0], item[1])
-        for item in (answer if isinstance(answer, list) else [])
+        for item in (response if isinstance(response, list) else [])
         if isinstance(item, tuple) and len(item) > 1 and isinstance(item[0], Atom)
     ]
 
 
-def _names(answer: CallAnswer) -> frozenset[str]:
-    return frozenset(str(name) for name, _ in pairs(answer))
+def _names(response: CallAnswer) -> frozenset[str]:
+    return frozenset(str(name) for name, _ in pairs(response))
 
 
-def _unwrap_setting(answer: CallAnswer) -> Term:
+def _unwrap_setting(response: CallAnswer) -> Term:
     """Return the value in `{ok, Value}`, or an empty list if the setting is undefined."""
-    return answer[1] if isinstance(answer, tuple) and len(answer) == 2 else []
+    return response[1] if isinstance(response, tuple) and len(response) == 2 else []
 
 
 def _term_to_text(value: Term) -> str:

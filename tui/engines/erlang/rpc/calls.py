@@ -290,14 +290,16 @@ MNESIA_COPIES: Final = RemoteCall("ets", "select", (MNESIA_STATE, COPIES))
 SWARM_NAMES: Final = RemoteCall("Elixir.Swarm", "registered")
 
 
-def system(what: str) -> RemoteCall:
+def system(item: str) -> RemoteCall:
     """Return a call to `erlang:system_info/1`."""
-    return RemoteCall("erlang", "system_info", (Atom(what),))
+    return RemoteCall("erlang", "system_info", (Atom(item),))
 
 
-def in_microseconds(native: int) -> RemoteCall:
+def in_microseconds(native_time: int) -> RemoteCall:
     """Return a call that converts a time from the node's native unit to microseconds."""
-    return RemoteCall("erlang", "convert_time_unit", (native, Atom("native"), Atom("microsecond")))
+    return RemoteCall(
+        "erlang", "convert_time_unit", (native_time, Atom("native"), Atom("microsecond"))
+    )
 
 
 def whereis(name: Atom) -> RemoteCall:
@@ -315,9 +317,9 @@ def is_loaded(module: Atom) -> RemoteCall:
     return RemoteCall("erlang", "module_loaded", (module,))
 
 
-def schema_file(place: str) -> RemoteCall:
+def schema_file(directory: str) -> RemoteCall:
     """Return a call that checks whether a directory on the node contains Mnesia's schema."""
-    return RemoteCall("filelib", "is_regular", ([*map(ord, f"{place}{SCHEMA_FILE}")],))
+    return RemoteCall("filelib", "is_regular", ([*map(ord, f"{directory}{SCHEMA_FILE}")],))
 
 
 def global_whereis(name: Term) -> RemoteCall:
@@ -406,16 +408,16 @@ READ_BOOT: Final = program(BOOT_PROGRESS, [])
 WATCH_DISCONNECT: Final = program(LEAVE_RINGS_ON_DISCONNECT, [])
 
 
-def is_allowed(question: RemoteCall, inspector: str | None = None) -> bool:
+def is_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
     """Return whether a call may be sent over a connection that has the node name `inspector`."""
-    arguments = question.arguments
-    key = (question.module, question.function, len(arguments))
+    arguments = request.arguments
+    key = (request.module, request.function, len(arguments))
     if key == EVALUATE:
         match arguments:
-            case (_, [("Node", Atom() as node), _]) if question == relayed_boot_progress(node):
+            case (_, [("Node", Atom() as node), _]) if request == relayed_boot_progress(node):
                 return True
             case _:
-                return arguments[0] in PROGRAMS or question in (READ_BOOT, WATCH_DISCONNECT)
+                return arguments[0] in PROGRAMS or request in (READ_BOOT, WATCH_DISCONNECT)
     if key == REMOVE_NODE:
         return arguments[1] == inspector
     if key == IS_FILE:
@@ -429,23 +431,23 @@ def is_allowed(question: RemoteCall, inspector: str | None = None) -> bool:
     return suffixes is None or any(arguments[-len(suffix) :] == suffix for suffix in suffixes)
 
 
-def call_bytes(question: RemoteCall, myself: Pid, number: ErlangRef) -> bytes:
+def call_bytes(request: RemoteCall, identity: Pid, reference: ErlangRef) -> bytes:
     """Encode a call as a length-prefixed distribution message.
 
     Raises ForbiddenError if the call is not on the allow list, and TermError if it can't be
     encoded.
     """
-    if not is_allowed(question, myself.node):
+    if not is_allowed(request, identity.node):
         raise ForbiddenError(
-            f"{question.module}:{question.function} is not on the allow list of read-only calls"
+            f"{request.module}:{request.function} is not on the allow list of read-only calls"
         )
     call = (
         Atom("call"),
-        Atom(question.module),
-        Atom(question.function),
-        list(question.arguments),
-        myself,
+        Atom(request.module),
+        Atom(request.function),
+        list(request.arguments),
+        identity,
     )
-    control = encode_term((REG_SEND, myself, Atom(""), Atom("rex")))
-    message = encode_term((Atom("$gen_call"), (myself, number), call))
+    control = encode_term((REG_SEND, identity, Atom(""), Atom("rex")))
+    message = encode_term((Atom("$gen_call"), (identity, reference), call))
     return pack(">I", 1 + len(control) + len(message)) + PASS_THROUGH + control + message

@@ -171,25 +171,25 @@ def test_oversized_term_is_not_encoded() -> None:
 
 def fuzz(seed: int, count: int) -> tuple[int, int]:
     """Decode randomly mutated terms and random bytes. Return the numbers of terms and errors."""
-    chance = Random(seed)
+    rng = Random(seed)
     seeds = [encode_term(term) for term in ZOO] + [encode_term(ZOO), encode_term(tuple(ZOO))]
     tags = bytes((67, *range(70, 122)))
     good = bad = 0
     for _ in range(count):
-        raw = bytearray(chance.choice(seeds))
-        for _ in range(chance.randrange(1, 5)):
-            place = chance.randrange(1, len(raw) + 1)
-            match chance.randrange(5):
+        raw = bytearray(rng.choice(seeds))
+        for _ in range(rng.randrange(1, 5)):
+            place = rng.randrange(1, len(raw) + 1)
+            match rng.randrange(5):
                 case 0 if place < len(raw):
-                    raw[place] = chance.randrange(256)
+                    raw[place] = rng.randrange(256)
                 case 1 if place < len(raw):
-                    raw[place] = chance.choice(tags)
+                    raw[place] = rng.choice(tags)
                 case 2:
-                    raw[place:place] = chance.randbytes(chance.randrange(1, 9))
+                    raw[place:place] = rng.randbytes(rng.randrange(1, 9))
                 case 3:
-                    del raw[place : place + chance.randrange(1, 9)]
+                    del raw[place : place + rng.randrange(1, 9)]
                 case _:
-                    raw[place:place] = chance.choice(seeds)[1:40]
+                    raw[place:place] = rng.choice(seeds)[1:40]
         try:
             term, end = decode_term(bytes(raw))
         except TermError:

@@ -37,7 +37,7 @@ async def shop(tmp_path, stand_ins, monkeypatch):
         a, b = await asyncio.gather(
             *(cluster.node(f"{name}@127.0.0.1", "-pa", str(stand_ins)) for name in "ab")
         )
-        assert await a.does(f"net_kernel:connect_node('{b.name}'), global:sync()") == "ok"
+        assert await a.evaluate(f"net_kernel:connect_node('{b.name}'), global:sync()") == "ok"
         adapter = ErlangAdapter([a.name, b.name], cluster.epmd, cluster.cookie, Random(1))
         try:
             yield Shop(a, b, adapter)

@@ -98,12 +98,12 @@ async def test_ring_with_the_default_blacklist_never_adds_the_inspector(applicat
     node = await application.node(A, new_ring(node_type="all", blacklist=DEFAULT_BLACKLIST))
     async with application.inspected(A) as adapter:
         assert list((await adapter.look(250_000)).rows) == [A]
-    assert await node.does(f"{RING}:additions(carts)") == "1"
+    assert await node.evaluate(f"{RING}:additions(carts)") == "1"
 
 
 async def test_inspector_leaves_a_ring_that_adds_it_and_stays_away(application):
     a, b = await asyncio.gather(*(application.node(n, new_ring(node_type="all")) for n in (A, B)))
-    assert await a.does(f"net_kernel:connect_node('{B}')") == "true"
+    assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
     async with application.inspected(A) as adapter:
         for _ in range(5):
             assert not (await adapter.look(250_000)).rows
@@ -112,22 +112,22 @@ async def test_inspector_leaves_a_ring_that_adds_it_and_stays_away(application):
             word in adapter.trouble for word in ("carts", "node_blacklist", "node_whitelist")
         )
         await a.until("nodes(hidden)", "[]")
-        assert [await node.does(CONNECTIONS) for node in (a, b)] == ["[up]", "[]"]
+        assert [await node.evaluate(CONNECTIONS) for node in (a, b)] == ["[up]", "[]"]
 
 
 async def test_inspector_removes_only_its_own_name_from_rings_that_start_late(application):
     node = await application.node(A)
     libring = '{application, libring, [{vsn, "1.7.0"}]}'
-    assert await node.does(f"application:load({libring}), application:start(libring)") == "ok"
+    assert await node.evaluate(f"application:load({libring}), application:start(libring)") == "ok"
     rings = ("carts", "'Elixir.Shop.Stock'")
     async with application.inspected(A) as adapter:
         await until(adapter, lambda poll: A in poll.rows)
         add = f"{RING}:add_node(carts, '{LEFTOVER}')"
-        assert await node.does(", ".join((*map(new_ring, rings), add))) == "ok"
+        assert await node.evaluate(", ".join((*map(new_ring, rings), add))) == "ok"
         poll = await until(adapter, lambda _: bool(adapter.trouble))
         assert [finding.subcode for finding in poll.findings] == ["joined-hash-ring"]
         assert "remove_node" not in adapter.trouble
-        assert await node.does(members()) == f"['{A}','{LEFTOVER}']"
+        assert await node.evaluate(members()) == f"['{A}','{LEFTOVER}']"
         await node.until(members(rings[1]), f"['{A}']")
 
 
@@ -135,9 +135,9 @@ async def test_name_is_removed_before_an_orderly_disconnection(application, monk
     monkeypatch.setattr("tui.engines.erlang.hash_rings.WATCH_DISCONNECT", calls.NODES)
     node = await application.node(A)
     client = await application.client(A)
-    assert await node.does(f"{new_ring()}, length({members()})") == "2"
+    assert await node.evaluate(f"{new_ring()}, length({members()})") == "2"
     await client.close()
-    assert await node.does(members()) == f"['{A}']"
+    assert await node.evaluate(members()) == f"['{A}']"
 
 
 @pytest.mark.parametrize("cause", ["lost", pytest.param("timeout", marks=pytest.mark.slow)])
@@ -145,9 +145,9 @@ async def test_name_is_removed_after_a_failed_connection(application, cause):
     node = await application.node(A)
     client = await application.client(A)
     add = f"{RING}:add_node(carts, '{LEFTOVER}')"
-    assert await node.does(f"{new_ring()}, {add}, length({members()})") == "3"
+    assert await node.evaluate(f"{new_ring()}, {add}, length({members()})") == "3"
     if cause == "lost":
-        await node.does("[disconnect_node(N) || N <- nodes(hidden)]")
+        await node.evaluate("[disconnect_node(N) || N <- nodes(hidden)]")
     else:
         node.process.send_signal(signal.SIGSTOP)
         await client.poll()
@@ -179,7 +179,7 @@ async def test_name_of_an_earlier_inspector_is_reported(application, monkeypatch
         (finding,) = (await until(adapter, lambda poll: bool(poll.findings))).findings
     assert (finding.subcode, finding.nodes) == ("ring-owner-inspector", (A,))
     assert f'HashRing.Managed.remove_node({shown}, :"{LEFTOVER}")' in finding.next_step
-    assert await node.does(members(ring)) == f"['{A}','{LEFTOVER}']"
+    assert await node.evaluate(members(ring)) == f"['{A}','{LEFTOVER}']"
 
 
 @pytest.mark.slow
@@ -195,7 +195,7 @@ async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause
             await (
                 application.restart_slowly(node)
                 if cause == "booting"
-                else node.does(new_ring("late"))
+                else node.evaluate(new_ring("late"))
             )
             while cause not in [finding.subcode for finding in view.troubles]:
                 view = fold(view, await source.look())
@@ -226,12 +226,12 @@ async def test_restarted_node_is_contacted_only_when_a_peer_confirms_its_boot(
         b = await application.restart_slowly(b)
         poll = await until(adapter, is_booting)
         assert poll.failures == {B: "would-harm"}
-        assert await a.does(f"net_kernel:connect_node('{B}')") == "true"
+        assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
         await until(adapter, lambda p: any(f.subcode == "application-starting" for f in p.findings))
-        assert await b.does(CONNECTIONS) == "[]"
-        await b.does(f"{new_ring()}, boot ! finish")
+        assert await b.evaluate(CONNECTIONS) == "[]"
+        await b.evaluate(f"{new_ring()}, boot ! finish")
         await until(adapter, lambda poll: B in poll.rows)
-        assert await b.does(members()) == f"['{A}','{B}']"
+        assert await b.evaluate(members()) == f"['{A}','{B}']"
 
 
 @pytest.mark.slow
@@ -242,13 +242,13 @@ async def test_node_without_peers_is_left_again_while_its_boot_continues(applica
         await until(adapter, lambda poll: A in poll.rows)
         node = await application.restart_slowly(node)
         await until(adapter, is_booting)
-        assert await node.does(CONNECTIONS) == "[]"
+        assert await node.evaluate(CONNECTIONS) == "[]"
         monkeypatch.setattr(boot, "READY_US", 0)
         await until(adapter, lambda poll: any(finding.alarm for finding in poll.findings))
         await node.until("nodes(hidden)", "[]")
-        await node.does(f"{new_ring()}, boot ! finish")
+        await node.evaluate(f"{new_ring()}, boot ! finish")
         await until(adapter, lambda poll: A in poll.rows)
-        assert await node.does(f"{RING}:additions(carts)") == "1"
+        assert await node.evaluate(f"{RING}:additions(carts)") == "1"
 
 
 @pytest.mark.slow
@@ -256,10 +256,10 @@ async def test_node_that_joins_while_it_boots_is_not_contacted(application):
     a, b = await asyncio.gather(application.node(A), application.node(B, f"{RING}:await_boot()"))
     async with application.inspected(A) as adapter:
         await until(adapter, lambda poll: A in poll.rows)
-        assert await a.does(f"net_kernel:connect_node('{B}')") == "true"
+        assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
         await until(adapter, is_booting)
-        assert await b.does(CONNECTIONS) == "[]"
-        await b.does("boot ! finish")
+        assert await b.evaluate(CONNECTIONS) == "[]"
+        await b.evaluate("boot ! finish")
         await until(adapter, lambda poll: B in poll.rows)
 
 
@@ -268,8 +268,8 @@ async def test_reading_through_a_peer_never_connects_two_nodes(application):
     client = await application.client(A)
     try:
         assert await client.read_boot_of(B) is None
-        assert await b.does("nodes(connected)") == "[]"
-        assert await a.does(f"net_kernel:connect_node('{B}')") == "true"
+        assert await b.evaluate("nodes(connected)") == "[]"
+        assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
         (relayed,) = await client.call([calls.relayed_boot_progress(B)])
         assert parse_boot_progress(relayed)[:3] == (False, False, ())
     finally:

@@ -22,7 +22,7 @@ FOREVER = "fun() -> timer:sleep(infinity) end"
 
 async def on_both(shop, expression):
     for node in (shop.a, shop.b):
-        assert await node.does(expression) == "ok"
+        assert await node.evaluate(expression) == "ok"
 
 
 async def settled(shop):
@@ -45,8 +45,10 @@ def suggested_command(finding):
 
 async def test_healthy_application_fills_every_view(shop):
     await on_both(shop, f"shop:horde({BOTH_ALIVE}, any), shop:pubsub(2, 2), shop:cart(node())")
-    await shop.a.does(f"shop:ring(['{A}', '{B}']), global:register_name({{job, 1}}, whereis(rex))")
-    await shop.b.does(f"shop:ring(['{B}', '{A}'])")
+    await shop.a.evaluate(
+        f"shop:ring(['{A}', '{B}']), global:register_name({{job, 1}}, whereis(rex))"
+    )
+    await shop.b.evaluate(f"shop:ring(['{B}', '{A}'])")
     await settled(shop)
     poll = await until(
         shop.adapter,
@@ -68,7 +70,7 @@ async def test_healthy_application_fills_every_view(shop):
     layout = row.rings["carts"]
     assert layout == poll.rows[B].rings["carts"]
     (owner,) = owners_of(layout, range_at(layout, libring_position(b"cart-7")))
-    assert f"'{owner}'" == await shop.a.does(
+    assert f"'{owner}'" == await shop.a.evaluate(
         "#{ring := Tree} = ets:lookup_element(libring_carts, ring, 2), element(2, gb_trees:next("
         'gb_trees:iterator_from(erlang:phash2(<<"cart-7">>, 4294967295), Tree)))'
     )
@@ -77,7 +79,7 @@ async def test_healthy_application_fills_every_view(shop):
 async def test_traffic_counts_the_messages_and_bytes_of_each_peer(shop):
     before = (await settled(shop)).rows[A].traffic
     assert list(before) == [B]
-    await shop.a.does(f"[{{none, '{B}'}} ! <<0:8000>> || _ <- lists:seq(1, 500)], ok")
+    await shop.a.evaluate(f"[{{none, '{B}'}} ! <<0:8000>> || _ <- lists:seq(1, 500)], ok")
     expected = before[B].messages_sent + 500
     poll = await until(
         shop.adapter,
@@ -88,36 +90,36 @@ async def test_traffic_counts_the_messages_and_bytes_of_each_peer(shop):
 
 async def test_libraries_that_disagree_are_reported(shop):
     await on_both(shop, "shop:horde(#{node() => alive}, any), shop:cart(1), shop:ring([node()])")
-    await shop.a.does("shop:pubsub(1, 1)")
-    await shop.b.does("shop:pubsub(4, 4)")
+    await shop.a.evaluate("shop:pubsub(1, 1)")
+    await shop.b.evaluate("shop:pubsub(4, 4)")
     expected = {"horde-members-differ", "name-runs-twice", "pubsub-pools-differ", "rings-differ"}
     assert subcodes(await settled(shop)) == expected
 
 
 async def test_supervisor_without_a_quorum_is_reported(shop):
     statuses = "#{node() => alive, 'x@127.0.0.1' => dead, 'y@127.0.0.1' => dead}"
-    await shop.a.does(f"shop:horde({statuses}, 'Elixir.Horde.UniformQuorumDistribution')")
+    await shop.a.evaluate(f"shop:horde({statuses}, 'Elixir.Horde.UniformQuorumDistribution')")
     assert subcodes(await settled(shop)) == {"horde-no-quorum", "horde-member-absent"}
 
 
 async def test_horde_server_that_hangs_without_callers_is_called_only_once(shop):
     await on_both(shop, f"shop:horde({BOTH_ALIVE}, any)")
-    await shop.b.does(f"spawn(shop, run, ['Elixir.Shop.Carts', {FOREVER}])")
+    await shop.b.evaluate(f"spawn(shop, run, ['Elixir.Shop.Carts', {FOREVER}])")
     finding = await first_alarm(shop)
     assert (finding.subcode, finding.nodes) == ("server-hung", (B,))
-    assert "timer,sleep" in await shop.b.does(suggested_command(finding))
+    assert "timer,sleep" in await shop.b.evaluate(suggested_command(finding))
     poll = await until(shop.adapter, lambda poll: not poll.unsettled and bool(poll.skipped_checks))
     assert [check.nodes for check in poll.skipped_checks] == [(B,)]
     queue = "process_info(whereis('Elixir.Shop.Carts'), message_queue_len)"
-    assert await shop.b.does(queue) == "{message_queue_len,1}"
+    assert await shop.b.evaluate(queue) == "{message_queue_len,1}"
 
 
 async def test_supervisor_whose_child_never_starts_is_reported(shop):
     await on_both(shop, f"shop:horde({BOTH_ALIVE}, any)")
-    await shop.a.does(f"spawn(shop, child, [{FOREVER}])")
+    await shop.a.evaluate(f"spawn(shop, child, [{FOREVER}])")
     finding = await first_alarm(shop)
     assert (finding.subcode, finding.nodes) == ("supervisor-hung", (A,))
-    assert "timer,sleep" in await shop.a.does(suggested_command(finding))
+    assert "timer,sleep" in await shop.a.evaluate(suggested_command(finding))
 
 
 @pytest.mark.parametrize(
@@ -128,10 +130,10 @@ async def test_supervisor_whose_child_never_starts_is_reported(shop):
 async def test_deadlock_with_one_caller_is_reported_and_the_advice_ends_it(shop, other):
     await on_both(shop, "shop:server(left), shop:server(right)")
     call_back = f"fun() -> shop:run({{left, '{A}'}}, fun() -> ok end) end"
-    await shop.a.does(f"spawn(shop, run, [left, fun() -> shop:run({other}, {call_back}) end])")
+    await shop.a.evaluate(f"spawn(shop, run, [left, fun() -> shop:run({other}, {call_back}) end])")
     finding = await first_alarm(shop)
     assert finding.subcode == "deadlock"
-    assert await shop.a.does(suggested_command(finding)) == "true"
+    assert await shop.a.evaluate(suggested_command(finding)) == "true"
     await until(shop.adapter, lambda poll: not subcodes(poll))
 
 
@@ -139,10 +141,10 @@ async def test_busy_servers_that_make_progress_are_not_reported(shop):
     await on_both(shop, f"shop:horde({BOTH_ALIVE}, any), shop:server(busy)")
     pause = "fun() -> timer:sleep(150) end"
     loop = f"fun Loop() -> shop:run(busy, {pause}), Loop() end"
-    await shop.a.does(f"[spawn({loop}) || _ <- [1, 2, 3]]")
+    await shop.a.evaluate(f"[spawn({loop}) || _ <- [1, 2, 3]]")
     # As in a failover, the Horde server starts many children while it handles one message.
     restarts = f"fun() -> [shop:child({pause}) || _ <- lists:seq(1, 20)] end"
-    await shop.b.does(f"spawn(shop, run, ['Elixir.Shop.Carts', {restarts}])")
+    await shop.b.evaluate(f"spawn(shop, run, ['Elixir.Shop.Carts', {restarts}])")
 
     def is_done(poll):
         assert subcodes(poll) == set()
@@ -163,7 +165,7 @@ async def test_registry_that_is_too_large_is_reported_as_not_checked(shop, monke
 async def test_node_that_shuts_down_slowly_is_not_reported_as_hung(shop):
     application = "{application, shop, [{mod, {shop, []}}]}"
     await on_both(shop, f"application:load({application}), application:start(shop)")
-    await shop.b.does("init:stop()")
+    await shop.b.evaluate("init:stop()")
     deadline = monotonic() + 6
 
     def has_ended(poll):

@@ -162,8 +162,11 @@ LIBRARY = NodeApplications(left_code=QUIZ)
 STANDBY = NodeApplications(elsewhere=QUIZ, stopped=("quiz",))
 NO_FINDINGS = {
     "healthy": (with_applications(),),
-    "clean partition": (nodes(A, B, apart=(C, D)) | nodes(C, D, apart=(A, B)),),
-    "stuck node already dropped": (nodes(A, B, C, apart=(D,)), UnreachableNodes(stuck=ONLY_D)),
+    "clean partition": (nodes(A, B, disconnected=(C, D)) | nodes(C, D, disconnected=(A, B)),),
+    "stuck node already dropped": (
+        nodes(A, B, C, disconnected=(D,)),
+        UnreachableNodes(hung=ONLY_D),
+    ),
     "mailbox shrinking": (with_processes(b=(replace(SERVER, grows=False),)),),
     "mailbox empty in 20 s": (with_processes(b=(replace(SLOW_SERVER, queue=200),)),),
     "slow process is no server": (with_processes(b=(replace(SLOW_SERVER, begun="quiz:work/1"),)),),
@@ -171,7 +174,7 @@ NO_FINDINGS = {
         with_applications(a=LIBRARY, b=LIBRARY, c=LIBRARY, d=LIBRARY),
     ),
     "node still booting": (
-        changed(with_applications(b=NodeApplications(starting=QUIZ)), B, began_at=LASTS_US),
+        changed(with_applications(b=NodeApplications(starting=QUIZ)), B, started_at=LASTS_US),
     ),
     "idle node might be a shell": (with_applications(b=IDLE),),
     "node has another role": (
@@ -186,7 +189,7 @@ NO_FINDINGS = {
                 d=IDLE,
             ),
             A,
-            databases=frozenset((A,)),
+            mnesia_nodes=frozenset((A,)),
             schema=frozenset((A,)),
         ),
     ),

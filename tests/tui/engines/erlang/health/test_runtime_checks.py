@@ -75,7 +75,7 @@ def test_recent_lock_makes_the_poll_unsettled():
 
 def test_lock_is_not_reported_while_a_node_is_stuck():
     answers = nodes(A, B, C, global_locks=(REGISTRY_LOCK,))
-    assert [code for code, _ in subcodes(answers, UnreachableNodes(stuck=ONLY_D))] == ["node-stuck"]
+    assert [code for code, _ in subcodes(answers, UnreachableNodes(hung=ONLY_D))] == ["node-stuck"]
 
 
 def unconnected(settings):
@@ -116,14 +116,17 @@ async def test_checks_without_data_are_reported_as_skipped():
 async def test_nearly_full_atom_table_is_reported_without_filling_it(tmp_path):
     async with beams(tmp_path) as cluster:
         node = await cluster.node(NAME, "+t", "32768")
-        await node.does("[warm_up || _ <- [1]]")  # The first expression loads modules.
+        await node.evaluate("[warm_up || _ <- [1]]")  # The first expression loads modules.
         fill = "lists:seq(erlang:system_info(atom_count), 32768 - 600)"
-        assert await node.does(f"[binary_to_atom(integer_to_binary(N)) || N <- {fill}], ok") == "ok"
-        assert 550 < 32768 - int(await node.does("erlang:system_info(atom_count)")) <= 600
+        assert (
+            await node.evaluate(f"[binary_to_atom(integer_to_binary(N)) || N <- {fill}], ok")
+            == "ok"
+        )
+        assert 550 < 32768 - int(await node.evaluate("erlang:system_info(atom_count)")) <= 600
         async with opened(cluster.address(NAME)) as adapter:
             poll = await until(adapter, lambda poll: bool(poll.skipped_checks))
         assert with_subcode(poll, "atoms-near-limit")
-        assert await node.does("alive") == "alive"
+        assert await node.evaluate("alive") == "alive"
 
 
 @pytest.mark.real
@@ -133,13 +136,15 @@ async def test_stuck_locks_are_reported_and_the_suggested_call_shows_the_holder(
     hold = "spawn(fun() -> global:trans({{{}, self()}}, fun() -> timer:sleep(infinity) end) end)"
     async with beams(tmp_path) as cluster:
         node = await cluster.node(NAME)
-        await node.does(", ".join(hold.format(name) for name in ("global", "job", "job", "job")))
+        await node.evaluate(
+            ", ".join(hold.format(name) for name in ("global", "job", "job", "job"))
+        )
         async with opened(cluster.address(NAME)) as adapter:
             poll = await until(adapter, lambda poll: len(poll.findings) == 2)
 
         for finding in poll.findings:
             command = finding.next_step.partition("run ")[2].removesuffix(" there")
-            assert "{timer,sleep,1," in await node.does(command)
+            assert "{timer,sleep,1," in await node.evaluate(command)
 
 
 @pytest.mark.real
@@ -151,12 +156,12 @@ async def test_suggested_call_connects_a_node_and_a_short_name_is_explained(tmp_
         first, *_ = await asyncio.gather(
             *(cluster.node(name, long_name=name != short) for name in (NAME, OTHER, lone, short))
         )
-        assert await first.does(f"net_kernel:connect_node('{OTHER}')") == "true"
+        assert await first.evaluate(f"net_kernel:connect_node('{OTHER}')") == "true"
         async with opened(cluster.address(NAME, lone, short)) as adapter:
             poll = await until(adapter, lambda poll: bool(with_subcode(poll, "node-isolated")))
         assert [finding.nodes for finding in with_subcode(poll, "name-kinds-differ")] == [(short,)]
         (isolated,) = with_subcode(poll, "node-isolated")
-        assert await first.does(isolated.next_step.removesuffix(f" on {NAME}")) == "true"
+        assert await first.evaluate(isolated.next_step.removesuffix(f" on {NAME}")) == "true"
 
 
 def suggested_calls(shell):

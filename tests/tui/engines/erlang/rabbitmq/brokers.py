@@ -60,7 +60,7 @@ class Brokers(Beams):
 
     async def evaluate(self, name: str, expression: str) -> str:
         """Evaluate an Erlang expression on a broker."""
-        return await self.control.does(
+        return await self.control.evaluate(
             f"rpc:call({name}, erlang, apply, [fun() -> {expression} end, []])"
         )
 

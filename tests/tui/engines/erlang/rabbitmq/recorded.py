@@ -63,7 +63,7 @@ async def replay_node(name: str, responses: Responses):
     broker, skipped = await read_broker(NodeId(name), ask)
     assert broker is not None
     databases = node_names(items(running)[0] if items(running) else [])
-    state = BeamAnswers(node_names(connected), databases=databases, schema=broker.members)
+    state = BeamAnswers(node_names(connected), mnesia_nodes=databases, schema=broker.members)
     return state._replace(broker=broker, named=True), skipped
 
 
@@ -75,4 +75,4 @@ async def replay(state: str):
 def findings_for(answers):
     """Return the lasting findings. Members that have no entry in `answers` count as down."""
     members = {name for state in answers.values() for name in state.broker.members}
-    return diagnose(answers, UnreachableNodes(missed=frozenset(members - answers.keys())))[1]
+    return diagnose(answers, UnreachableNodes(down_members=frozenset(members - answers.keys())))[1]

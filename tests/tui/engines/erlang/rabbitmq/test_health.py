@@ -44,7 +44,7 @@ async def test_wording():
 
 async def test_queues_lose_their_majority_when_two_members_are_down():
     last = (await replay("healthy"))[MQ1]._replace(
-        connected=frozenset(), databases=frozenset([MQ1])
+        connected=frozenset(), mnesia_nodes=frozenset([MQ1])
     )
     finding = findings_for({MQ1: last})[0]
     assert (finding.subcode, finding.must_start) == ("rabbitmq-no-queue-majority", (MQ2, MQ3))
@@ -62,7 +62,7 @@ async def test_quorum_queue_whose_replicas_stopped_on_running_brokers_is_reporte
 async def test_broker_that_has_not_joined_the_cluster_is_reported():
     answers = await replay("healthy")
     lone = frozenset(["mq4@localhost"])
-    alone = answers[MQ1]._replace(connected=frozenset(), databases=lone)
+    alone = answers[MQ1]._replace(connected=frozenset(), mnesia_nodes=lone)
     answers["mq4@localhost"] = with_broker(alone, members=lone, queues=frozenset())
     assert summary(answers) == [("other-cluster", "mq4@localhost")]
 

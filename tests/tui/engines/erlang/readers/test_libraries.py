@@ -268,13 +268,13 @@ async def test_libraries_are_read_over_a_connection() -> None:
 def test_running_library_that_was_not_read_is_reported() -> None:
     said = ErlangAnswers(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
-        held=LibraryState(swarm=ClusterNames(0, 0)),
+        libraries=LibraryState(swarm=ClusterNames(0, 0)),
     )
     assert dict(extras(said)) == {
         "Swarm": "0 names, 0 here",
         "also runs": "horde 0.10.0, swarm 3.4.0 (not inspected: horde)",
     }
-    assert libraries_read(said.held) == {"swarm"}
+    assert libraries_read(said.libraries) == {"swarm"}
 
 
 @pytest.mark.wording

@@ -178,12 +178,12 @@ async def test_slow_server_reports_its_consumption_rate() -> None:
 
 
 def test_consumption_is_estimated_despite_concurrent_arrivals() -> None:
-    chance = Random(20)
+    rng = Random(20)
     length, lengths, taken = 500, [500], 0
     for _ in range(STUCK_AFTER_US // 1_000):
-        takes = chance.random() < 0.05
+        takes = rng.random() < 0.05
         taken += takes
-        length += (chance.random() < 0.6) - takes
+        length += (rng.random() < 0.6) - takes
         lengths.append(length)
     assert estimate_handled_messages(lengths) == pytest.approx(taken, rel=0.35)
     assert estimate_handled_messages(range(500, 900)) < 0, "none can be seen"

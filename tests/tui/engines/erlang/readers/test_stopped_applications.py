@@ -65,7 +65,7 @@ class Node:
                 return NO_ANSWER
 
 
-async def became(node: Node) -> NodeApplications:
+async def read_applications(node: Node) -> NodeApplications:
     found = await StoppedReader(NAME, node.ask).read()
     assert found is not None
     return found
@@ -73,12 +73,12 @@ async def became(node: Node) -> NodeApplications:
 
 async def test_started_application_that_is_not_running_has_given_up() -> None:
     node = Node()
-    assert (await became(node)).gave_up == frozenset()
+    assert (await read_applications(node)).crashed == frozenset()
     del node.running["quiz"]
-    assert (await became(node)).gave_up == QUIZ
+    assert (await read_applications(node)).crashed == QUIZ
     # This application exited normally. An abnormal exit would have stopped the node.
     node.started["quiz"] = "transient"
-    assert (await became(node)).gave_up == frozenset()
+    assert (await read_applications(node)).crashed == frozenset()
 
 
 async def test_applications_are_not_reported_stopped_while_another_starts() -> None:
@@ -98,22 +98,24 @@ async def test_applications_are_not_reported_stopped_while_another_starts() -> N
 async def test_distributed_or_unpermitted_application_has_not_given_up() -> None:
     node = Node()
     node.running["quiz"] = (Atom("distributed"), Atom("a@h"))
-    found = await became(node)
-    assert (found.elsewhere, found.gave_up) == (QUIZ, frozenset())
+    found = await read_applications(node)
+    assert (found.elsewhere, found.crashed) == (QUIZ, frozenset())
     del node.running["quiz"]
     node.settings["permissions"] = [(Atom("quiz"), Atom("false"))]
-    assert (await became(node)).gave_up == frozenset()
+    assert (await read_applications(node)).crashed == frozenset()
 
 
 async def test_loaded_module_distinguishes_stopped_application_from_library() -> None:
     node = Node()
     del node.running["quiz"], node.started["quiz"]
     node.modules = {"quiz_app"}
-    assert (await became(node)).left_code == frozenset(), "a release loads all code at once"
+    assert (await read_applications(node)).left_code == frozenset(), (
+        "a release loads all code at once"
+    )
     node.mode = "interactive"
-    assert (await became(node)).left_code == QUIZ
+    assert (await read_applications(node)).left_code == QUIZ
     node.modules = set()
-    assert (await became(node)).left_code == frozenset()
+    assert (await read_applications(node)).left_code == frozenset()
 
 
 async def test_application_seen_running_stays_stopped_after_a_node_restart() -> None:
@@ -131,10 +133,10 @@ async def test_application_seen_running_stays_stopped_after_a_node_restart() -> 
 async def test_mnesia_schema_is_looked_up_in_the_configured_directory() -> None:
     node = Node()
     node.files = ["Mnesia.b@h/schema.DAT"]
-    assert (await became(node)).schema_kept
+    assert (await read_applications(node)).schema_kept
     node.settings["dir"] = chars("/data/db")
-    assert not (await became(node)).schema_kept
+    assert not (await read_applications(node)).schema_kept
     assert node.asked[-1] == "/data/db/schema.DAT"
     node.running["mnesia"] = PROCESS
     node.files = ["/data/db/schema.DAT"]
-    assert not (await became(node)).schema_kept, "it runs: others tell more"
+    assert not (await read_applications(node)).schema_kept, "it runs: others tell more"
