@@ -325,8 +325,9 @@ def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
         episodes += draw_voter_episodes(options, streams.stream("faults/voters"))
     if options.faults in REPORTED_FAILURES:
         episodes += REPORTED_FAILURES[options.faults].play(options, streams.stream("faults/story"))
-    if options.majority:  # The voters can't change.
-        episodes = [e for e in episodes if e.kind not in ("join", "leave", "forget")]
+    if options.majority:
+        # The voters can't change, and a follower finds a corrupt record only when it reads it.
+        episodes = [e for e in episodes if e.kind not in ("join", "leave", "forget", "rot")]
     episodes.sort(key=lambda e: (e.at, e.kind, e.subject))
     numbered = [replace(e, number=i) for i, e in enumerate(episodes[:EPISODES_MAX], 1)]
     selected = None if options.only is None else set(options.only)
