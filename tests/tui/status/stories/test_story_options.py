@@ -17,7 +17,7 @@ from tui.draw.axis import CutTimeAxis
 from tui.keys import SCREENS
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.chrome import footer
+from tui.screens.chrome.footer import footer
 from tui.screens.messages.screen import paint
 from tui.screens.messages.true_scale import lay_out_story, moment
 from tui.status.stories.story import StoryTopic, build_story, concurrent_gossip, story_roots
