@@ -23,7 +23,7 @@ A, B, C, D = NAMES
 
 def cluster_with(*findings: Finding) -> ObservedCluster:
     cluster = ObservedCluster()
-    cluster.fields = {"troubles": findings}
+    cluster.fields = {"findings": findings}
     cluster.poll(2)
     return cluster
 

@@ -150,5 +150,5 @@ def test_slots_without_a_master_are_critical() -> None:
 )
 def test_subcode_has_only_its_declared_meaning(traits: SystemTraits, state: str) -> None:
     finding = Finding("copies-missing", "Reads can be stale", nodes=(A,), subcode="catching-up")
-    cluster = polled(traits, troubles=(finding,))
+    cluster = polled(traits, findings=(finding,))
     assert cluster_state(cluster.view, cluster.at) == state

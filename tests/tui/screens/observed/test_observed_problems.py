@@ -37,7 +37,7 @@ def polled(names: tuple[NodeId, ...] = NAMES, down: Collection[NodeId] = ()) -> 
 
 
 def report(cluster: ObservedCluster, *troubles: Finding) -> None:
-    cluster.fields["troubles"] = troubles
+    cluster.fields["findings"] = troubles
     cluster.poll(2)
 
 

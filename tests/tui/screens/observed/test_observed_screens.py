@@ -157,7 +157,7 @@ def test_real_names_reach_advice_json_and_recordings(name: str) -> None:
     finding = Finding(
         "links-missing", f"{name} is not connected", "it never joined", (node,), next_step=step
     )
-    cluster.fields["troubles"] = (finding,)
+    cluster.fields["findings"] = (finding,)
     facts = cluster.poll()
     report = status(cluster.view, cluster.at)
     assert name in [each.name for each in report.nodes]
@@ -199,7 +199,7 @@ def test_a_command_is_shown_completely_or_not_at_all(size: tuple[int, int]) -> N
     cluster = healthy()
     step = f'run :erlang.process_info(:erlang.list_to_pid(~c"<0.6393.0>"), :backtrace) on {A}'
     finding = Finding("messages-wait", "A supervisor hangs", "a child is starting", next_step=step)
-    cluster.fields["troubles"] = (finding,)
+    cluster.fields["findings"] = (finding,)
     cluster.poll()
     lines = text(cluster, "home", size).splitlines()
     (action,) = (line for line in lines if "Action needed" in line)
