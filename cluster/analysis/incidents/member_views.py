@@ -37,7 +37,7 @@ from cluster.facts import (
     SuspicionRaised,
     WindowClosed,
 )
-from cluster.values.faults import FAULTS, FaultKind
+from cluster.faults import FAULTS, FaultKind
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.snapshot import RingTable, TreeComparison
 
@@ -309,12 +309,12 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
             return cluster  # A corrupt record or a slow disk can't make a node unresponsive.
         case FaultInjected():
             fault = ActiveFault(payload.kind, payload.subject, payload.peers, fact.at, fact.id)
-            return cluster.with_faults((*cluster.values.faults, fault)[-FAULTS_MAX:])
+            return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
         case FaultHealed():
             return cluster.with_faults(
                 tuple(
                     fault
-                    for fault in cluster.values.faults
+                    for fault in cluster.faults
                     if not ends_fault(fault, payload) and not _is_part_of(fault, payload)
                 )
             )
