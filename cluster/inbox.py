@@ -61,7 +61,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.report import NodeReport
-from cluster.rooms.router import RoomMessage, RoomService
+from cluster.rooms.service import RoomMessage, RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
 from cluster.store.drain import Drain

@@ -75,7 +75,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.report import NodeReport, ReportSources
-from cluster.rooms.router import RoomService
+from cluster.rooms.service import RoomService
 from cluster.store.antientropy import AntiEntropy, MisplacedCopies
 from cluster.store.coordinator import Coordinator
 from cluster.store.drain import Drain, DrainOutcome

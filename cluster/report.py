@@ -16,7 +16,7 @@ from cluster.inputs import ProcessMeasured, Rejected
 from cluster.membership.identity import format_cluster_name
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
-from cluster.rooms.router import RoomService
+from cluster.rooms.service import RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
 from cluster.store.drain import Drain

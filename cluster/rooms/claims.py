@@ -42,16 +42,10 @@ from cluster.outbox import Outbox
 from cluster.rooms.behaviour import Behaviour, UnknownMessageError
 from cluster.rooms.call_receipts import CallReceipts, add_receipt, has_receipt
 from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.process import PendingCallbacks, QueuedMessage, RoomProcess, pop_expired
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
-from cluster.rooms.runner import (
-    UNKNOWN_OUTCOME,
-    PendingCallbacks,
-    QueuedMessage,
-    RoomProcess,
-    RoomRunner,
-    pop_expired,
-)
+from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for
 from cluster.store.operations import ClientResponse
 from cluster.values.members import NOBODY, NodeId

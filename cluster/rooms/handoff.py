@@ -22,7 +22,8 @@ from cluster.facts import NameLost, RoomMoveBegan, RoomMoved, RoomMoveFailed
 from cluster.membership.membership import Membership
 from cluster.messages import Refusal, RoomHandoff, RoomHandoffAck, RoomResponse
 from cluster.outbox import Outbox
-from cluster.rooms.runner import RoomProcess, RoomRunner
+from cluster.rooms.process import RoomProcess
+from cluster.rooms.runner import RoomRunner
 from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN
 

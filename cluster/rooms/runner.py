@@ -13,12 +13,11 @@ jobs (`user_rooms`). `claims` and `handoff` decide which rooms run on this node.
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from cluster.config import RoomsConfig
 from cluster.facts import ExitReason, NameClaimed, NameFenced, RoomCheckpointed, RoomExited
@@ -29,31 +28,34 @@ from cluster.messages import (
     Refusal,
     RoomAnswer,
     RoomHandoffAck,
-    RoomRequest,
     RoomResponse,
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.behaviour import Behaviour, CallbackResult, CrashError, UnknownMessageError
+from cluster.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
 from cluster.rooms.call_receipts import CallReceipts, add_receipt
-from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.process import (
+    Caller,
+    PendingCallbacks,
+    QueuedMessage,
+    RoomProcess,
+    WaitingReply,
+    pop_expired,
+)
 from cluster.rooms.registry import RoomHomes, RoomRegistry
 from cluster.store.coordinator import Coordinator
 from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
-from cluster.values.members import NOBODY, NodeId
+from cluster.values.members import NOBODY
 from cluster.values.receipts import Receipts
 from cluster.values.rooms import (
     CONTENT_TYPE,
-    NO_TOKEN,
-    CallbackContext,
     Checkpoint,
-    Keep,
     Token,
     encode_checkpoint,
     read_fence,
     room_key,
 )
-from cluster.values.snapshot import RoomCounts, RoomRow
+from cluster.values.snapshot import RoomCounts
 from cluster.values.versions import Context, join_contexts
 
 # Supervision decides which rooms are restarted after a crash, and when to stop restarting a room.
@@ -71,325 +73,6 @@ from cluster.values.versions import Context, join_contexts
 #
 # The supervisors count only the crashes of built-in rooms. For user-defined rooms, see
 # `quarantine`.
-
-S = TypeVar("S")
-
-
-class Restart(Struct, frozen=True):
-    """A supervisor's decision to restart only the room that crashed."""
-
-    restarts: int
-    """Number of restarts of all rooms within the time window, including this one."""
-
-
-class Escalate(Struct, frozen=True):
-    """A supervisor's decision to restart all rooms on this node, because individual rooms were
-    restarted too often.
-    """
-
-    restarts: int
-    """Number of restarts of individual rooms that were requested within the time window."""
-
-
-class GiveUp(Struct, frozen=True):
-    """A supervisor's decision to leave the crashed room stopped. The supervisor makes this decision
-    when it has restarted all rooms too often. Other rooms keep running.
-    """
-
-    restarts: int
-    """Number of times within the time window that a restart of all rooms was requested."""
-
-
-SupervisorDecision = Restart | Escalate | GiveUp
-
-
-class Supervisor:
-    """Decides what to do when one of a node's built-in rooms crashes. The supervisor first restarts
-    only that room. If crashes continue, it restarts all rooms, and eventually leaves the room
-    stopped.
-    """
-
-    def __init__(self, config: RoomsConfig) -> None:
-        self._restarts_max = config.restarts_max
-        self._window_us = config.restarts_window_us
-        self._room_restarts: deque[int] = deque()
-        """Times at which a single room was restarted (level 1 of the supervisor)."""
-        self._escalations: deque[int] = deque()
-        """Times at which all rooms were restarted together (level 2 of the supervisor)."""
-        self._crashes: deque[tuple[int, str]] = deque(maxlen=(self._restarts_max + 1) ** 2)
-        """Recent crashes as (time, room), up to the combined limit of both levels. They identify
-        the room that is at fault.
-        """
-
-    def exited(self, room: str, now: int) -> SupervisorDecision:
-        """Return the decision for a crash of `room` at the monotonic time `now`, in microseconds.
-
-        The supervisor gives up on a room only if no other room has recently crashed more often. A
-        room that crashes once while another is in a crash loop is restarted.
-        """
-        self._crashes.append((now, room))
-        if (restarts := self._record_restart(self._room_restarts, now)) <= self._restarts_max:
-            return Restart(restarts)
-        escalations = self._record_restart(self._escalations, now)
-        if escalations <= self._restarts_max:
-            self._room_restarts.clear()
-            return Escalate(restarts)
-        # Level 2 stays at its limit for the rest of its window. A second room in a crash loop is
-        # then stopped at level 1's limit, without three more restarts of all rooms.
-        self._escalations.pop()
-        if self._at_fault(room, now):
-            self._room_restarts.clear()
-            others = [crash for crash in self._crashes if crash[1] != room]
-            self._crashes = deque(others, self._crashes.maxlen)
-            return GiveUp(escalations)
-        self._room_restarts.pop()
-        return Restart(restarts)
-
-    def _record_restart(self, past: deque[int], now: int) -> int:
-        """Record a restart and return the number of restarts within the time window. As in OTP,
-        both ends of the window are inclusive.
-        """
-        while past and now - past[0] > self._window_us:
-            past.popleft()
-        past.append(now)
-        return len(past)
-
-    def _at_fault(self, room: str, now: int) -> bool:
-        crash_counts: dict[str, int] = {}
-        for at, crashed in self._crashes:
-            if now - at <= self._window_us:
-                crash_counts[crashed] = crash_counts.get(crashed, 0) + 1
-        return crash_counts[room] == max(crash_counts.values())
-
-
-class InheritedState(Struct, Generic[S], frozen=True):
-    """The state that a crashed process left to its successor."""
-
-    token: Token
-    """Fencing token of the process that crashed."""
-    state: S
-
-
-class StateHeirs(Generic[S]):
-    """Stores the state of crashed rooms that have `keep="heir"` until they restart.
-
-    This is modelled on the heir of an ETS table (Erlang/OTP, ets(3), `{heir, Pid, HeirData}`). The
-    states survive a restart of all rooms, because the heir isn't a child of their supervisor, but
-    they don't survive the node. The caller must call `forget` for a room that is closed, fails
-    permanently or moves, or the room could later restart with an old state.
-    """
-
-    def __init__(self, config: RoomsConfig) -> None:
-        self._rooms_max = config.rooms_max
-        self._states: dict[str, InheritedState[S]] = {}
-
-    def __len__(self) -> int:
-        return len(self._states)
-
-    def store_state(self, room: str, token: Token, state: S) -> bool:
-        """Keep the state of a crashed room until the room restarts. Return False if there is no
-        space, or if a state with a higher fencing token is already stored.
-        """
-        existing = self._states.get(room)
-        if existing is None and len(self._states) >= self._rooms_max:
-            return False
-        if existing is not None and existing.token > token:
-            return False
-        self._states[room] = InheritedState(token, state)
-        return True
-
-    def take_state(self, room: str) -> InheritedState[S] | None:
-        """Remove and return the stored state of a room, or return None if there is none."""
-        return self._states.pop(room, None)
-
-    def forget(self, room: str) -> None:
-        self._states.pop(room, None)
-
-
-RoomStatus = Literal["starting", "serving", "moving"]
-
-
-class Caller(Struct, frozen=True):
-    """The address for a room's response. `number` identifies the call. `node` is the node that made
-    the call, and is empty for a local call.
-    """
-
-    number: int
-    node: NodeId = NOBODY
-
-
-class QueuedMessage(Struct, frozen=True):
-    caller: Caller
-    request: RoomRequest
-    at: int
-
-
-class WaitingReply(Struct, frozen=True):
-    """A reply that has been computed, and is waiting for the room's state to be persisted."""
-
-    caller: Caller
-    reply: bytes
-    at: int
-
-
-def _empty_queue() -> deque[QueuedMessage]:
-    return deque()
-
-
-class PendingCallbacks(Struct):
-    """The callbacks that a user-defined room is waiting to run, such as due reminders. Messages in
-    the room's mailbox aren't included.
-    """
-
-    behaviour: JsonBehaviour
-    awake: bool = False
-    reminders: dict[str, int] = {}
-    """The due time of each reminder that is due, by name and oldest first."""
-    scheduled: bool = False
-    """Whether the room has a job that is queued or running."""
-    message: QueuedMessage | None = None
-    """The message for which the running job was built."""
-
-
-class RoomProcess(Struct):
-    """A running room, with its state, its mailbox and its pending replies."""
-
-    name: str
-    partition: int
-    behaviour: Behaviour[Any]
-    keep: Keep
-    argument: bytes
-    token: Token
-    state: Any
-    safe: Any
-    """The last state that is known to be persisted. It is the same object as `state` if there are
-    no unsaved changes.
-    """
-    context: Context
-    """Causal context of the stored versions that the state includes. The next checkpoint replaces
-    these versions.
-    """
-    since: int
-    status: RoomStatus = "serving"
-    to: NodeId = NOBODY
-    """Node to which the room is moving, if any."""
-    size: int = 0
-    """Size of the last checkpoint in bytes."""
-    writing: bool = False
-    stored: bool = True
-    """Whether the current token has been written to the room's record."""
-    over: Token = NO_TOKEN
-    """The highest token that preceded this process's token."""
-    waiting: list[WaitingReply] = []
-    """Replies that are waiting for the next checkpoint."""
-    under_way: list[WaitingReply] = []
-    """Replies that are waiting for the checkpoint in progress."""
-    events: list[bytes] = []
-    """Events to publish after the next checkpoint."""
-    events_under_way: list[bytes] = []
-    queue: deque[QueuedMessage] = field(default_factory=_empty_queue)
-    """Messages that haven't been handled yet, for example because the room is starting or moving.
-    """
-    floor: int = 0
-    """Number of the highest token that has fenced off this process."""
-    givers: list[tuple[NodeId, Token, bool]] = []
-    """Handoffs that were merged into this process and are acknowledged once it is persisted. Each
-    entry has the sender, its token, and whether both processes were running at once.
-    """
-    taken: Token = NO_TOKEN
-    """Token of the last process that was handed off to this one."""
-    watched_until: int = 0
-    """Time until which the room is assumed to have subscribers."""
-    closer: QueuedMessage | None = None
-    """The pending request to close the room, if any."""
-    words: set[str] = set()
-    """Names of the room's active timers."""
-    given_at: int = 0
-    """Time at which the state was last sent to the room's new node."""
-    stay_until: int = 0
-    """Earliest time for another move after a rejected handoff."""
-    retry_at: int = 0
-    """Time at which to retry a checkpoint that failed to reach a quorum."""
-    tries: int = 0
-    reread: bool = False
-    """Whether the record must be read before the next checkpoint, because it might have versions
-    that the state doesn't include.
-    """
-    beyond: Context = {}
-    """Causal context of stored versions that `context` doesn't cover. Only closing the room
-    replaces them.
-    """
-    pending: PendingCallbacks | None = None
-    """The pending callbacks of a user-defined room, or None for a built-in room."""
-    calls: CallReceipts = field(default_factory=CallReceipts)
-    """The receipts of the requests that `state` includes."""
-
-    @property
-    def dirty(self) -> bool:
-        is_changed = self.keep == "checkpoint" and self.state is not self.safe
-        return is_changed or not self.stored or self.calls.must_save
-
-    def needs_callback(self, request: RoomRequest) -> bool:
-        """Return whether the behaviour has to run in order to handle a request."""
-        return request.act in ("call", "cast") and self.calls.earlier_reply(request) is None
-
-    @property
-    def load(self) -> int:
-        return len(self.queue) + len(self.waiting) + len(self.under_way)
-
-    def callback_context(self, now: int) -> CallbackContext:
-        return CallbackContext(now, self.name, self.token.actor)
-
-    def step(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
-        """Pass one message to the behaviour and return the result. The caller treats any exception
-        except `UnknownMessageError` as a crash.
-        """
-        run = (
-            self.behaviour.handle_cast
-            if message.request.act == "cast"
-            else self.behaviour.handle_call
-        )
-        return run(self.state, message.request.message, self.callback_context(now))
-
-    def blob(self) -> bytes:
-        return self.behaviour.checkpoint(self.state)
-
-    def record(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
-        state = blob if self.keep == "checkpoint" else None
-        name = self.behaviour.name
-        return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
-
-    def merge_state(self, blob: bytes) -> None:
-        """Merge the serialized state of another process of the same room into this process's state."""
-        try:
-            other = self.behaviour.restored(blob)
-        except ValueError:
-            return  # The bytes aren't a valid state for this behaviour.
-        merged = self.behaviour.merge(self.state, other)
-        if merged != self.state:
-            self.state = merged
-
-    def row(self) -> RoomRow:
-        return RoomRow(
-            self.name,
-            self.behaviour.name,
-            self.token,
-            self.status,
-            self.size,
-            self.load,
-            self.since,
-            self.to,
-            self.keep,
-            blocked=self.tries > 0,
-        )
-
-
-def pop_expired(messages: deque[QueuedMessage], before: int) -> list[QueuedMessage]:
-    """Remove and return the queued messages that arrived before the time `before`."""
-    removed: list[QueuedMessage] = []
-    while messages and messages[0].at < before:
-        removed.append(messages.popleft())
-    return removed
 
 
 class CallNumbers:

@@ -24,8 +24,9 @@ from cluster.outbox import Outbox
 from cluster.rooms.behaviour import CallbackResult, RoomTimer
 from cluster.rooms.job_queue import JobQueue, PendingJob
 from cluster.rooms.json_room import JsonBehaviour
+from cluster.rooms.process import PendingCallbacks, RoomProcess
 from cluster.rooms.quarantine import FailureCounts, quarantine_message
-from cluster.rooms.runner import PendingCallbacks, RoomProcess, RoomRunner
+from cluster.rooms.runner import RoomRunner
 from cluster.values.room_jobs import (
     MEMORY_STATE_BYTES_MAX,
     REMINDERS_MAX,

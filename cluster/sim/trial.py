@@ -24,23 +24,23 @@ from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.messages import GetRequest, ReadResponse
-from cluster.sim.clients import KeyClients, KeyLog, MixedClients
+from cluster.sim.clients.keys import KeyClients, KeyLog, MixedClients
+from cluster.sim.clients.public import PublicClient
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import Episode, EpisodeInjector, node_names
-from cluster.sim.invariants import (
-    INVARIANTS,
+from cluster.sim.invariants.base import (
     SIM,
-    IncidentInvariant,
     Invariant,
     InvariantBrokenError,
     InvariantContext,
     SimConfig,
     ViolationCode,
 )
-from cluster.sim.majority_invariants import MAJORITY_INVARIANTS, RegisterClients
+from cluster.sim.invariants.majority import MAJORITY_INVARIANTS, RegisterClients
+from cluster.sim.invariants.nodes import IncidentInvariant
+from cluster.sim.invariants.registry import INVARIANTS
+from cluster.sim.invariants.rooms import RoomsUnderTest
 from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultsName, WorldOptions, draw_options
-from cluster.sim.public_client import PublicClient
-from cluster.sim.room_invariants import RoomsUnderTest
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess

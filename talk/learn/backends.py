@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
 from cluster.lab.lab_facts import LabError
-from cluster.sim.manual_requests import ManualRequest, ReplicaQuery, stored_versions
+from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery, stored_versions
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
 from talk.deck.model import Act, ClusterSpec

@@ -16,13 +16,9 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ProfileName
 from cluster.facts import Fact
-from cluster.sim.interactive import (
-    WORKLOAD_START_US,
-    FaultRefusedError,
-    ManualFault,
-    Setup,
-    WatchedWorld,
-)
+from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.sim.interactive.manual_faults import FaultRefusedError
+from cluster.sim.interactive.session import WORKLOAD_START_US, WatchedWorld
 from cluster.sim.simulator import START
 from cluster.store.ring import build_layout
 from cluster.values.faults import ORDERS, FaultOrder, parse_delay_ms, parse_loss_percent

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from contextlib import contextmanager
 
-from cluster.sim.interactive import HARMLESS, WatchedWorld
+from cluster.sim.interactive.session import HARMLESS, WatchedWorld
 
 
 class AuditedWorld(WatchedWorld):

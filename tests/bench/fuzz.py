@@ -44,8 +44,9 @@ from cluster.messages import (
 from cluster.runtime.network.datagrams import Datagrams
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.sent_bytes import COMPOUNDED
-from cluster.sim.clients import KeyLog
-from cluster.sim.invariants import InvariantContext, QueueInvariant
+from cluster.sim.clients.keys import KeyLog
+from cluster.sim.invariants.base import InvariantContext
+from cluster.sim.invariants.nodes import QueueInvariant
 from cluster.sim.simulator import START, World
 from cluster.values.crdt import CounterAdd, SetAdd
 from cluster.values.members import Address, NodeId

@@ -46,15 +46,12 @@ from cluster.encryption import Keyring
 from cluster.experiments.compare.real import SLACK_S, ProcessNodes
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
-from cluster.sim.clients import KeyOperation, MixedClients, values_of
+from cluster.sim.clients.keys import KeyOperation, MixedClients, values_of
 from cluster.sim.faults import Episode
-from cluster.sim.invariants import (
-    AnswerInvariant,
-    InvariantBrokenError,
-    InvariantContext,
-    SurvivalInvariant,
-    TypedValueInvariant,
-)
+from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
+from cluster.sim.invariants.durability import SurvivalInvariant
+from cluster.sim.invariants.responses import AnswerInvariant
+from cluster.sim.invariants.typed_values import TypedValueInvariant
 from cluster.sim.options import draw_options
 from cluster.sim.schedules import STEP_US
 from cluster.sim.simulator import RandomStreams, World
@@ -250,7 +247,7 @@ class HostNodes(ProcessNodes):
 
 
 class NoDiskLost:
-    """An implementation of `cluster.sim.invariants.Injected` in which no fault destroys a disk, so
+    """An implementation of `cluster.sim.invariants.base.Injected` in which no fault destroys a disk, so
     no data loss is permitted.
     """
 

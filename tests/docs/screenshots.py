@@ -18,8 +18,9 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
-from cluster.sim.interactive import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
-from cluster.sim.manual_requests import ManualRequest, ReplicaQuery
+from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchAnswer, WatchOrder
+from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
+from cluster.sim.interactive.session import WatchSession
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
 from tui.dashboard.key_operations import choose_node

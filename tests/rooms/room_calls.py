@@ -7,7 +7,7 @@ from typing import Any
 
 from cluster.inputs import RequestId
 from cluster.messages import Refusal, RoomRequest, RoomResponse
-from cluster.rooms.runner import RoomProcess
+from cluster.rooms.process import RoomProcess
 from cluster.values.members import NodeId
 from cluster.values.rooms import Keep, Token
 from tests.world import World

@@ -17,9 +17,9 @@ from cluster.rooms.quiz import (
     PLAYER_CHARS_MAX,
     PLAYERS_MAX,
     CrashAskedError,
-    Quiz,
     QuizBehaviour,
 )
+from cluster.rooms.quiz_state import Quiz
 from cluster.values.rooms import CallbackContext
 
 QUIZ = QuizBehaviour()

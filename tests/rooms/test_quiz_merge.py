@@ -14,7 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Struct
 
-from cluster.rooms.quiz import REMEMBERED_QUESTIONS, Quiz, QuizBehaviour
+from cluster.rooms.quiz import QuizBehaviour
+from cluster.rooms.quiz_state import REMEMBERED_QUESTIONS, Quiz
 from cluster.values.rooms import CallbackContext
 
 QUIZ = QuizBehaviour()

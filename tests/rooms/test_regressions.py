@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO
 from cluster.inputs import DrainCommand, Received
 from cluster.messages import Packet, Refusal, ReplicaWrite, RoomAnswer, RoomAsk, RoomRequest
-from cluster.rooms.quiz import Quiz, QuizQuestion, encode_quiz, with_answer
+from cluster.rooms.quiz_state import Quiz, QuizQuestion, encode_quiz, with_answer
 from cluster.values.members import NodeId
 from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
 from cluster.values.versions import EMPTY, put

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, RoomsConfig
-from cluster.rooms.runner import (
+from cluster.rooms.supervisor import (
     Escalate,
     GiveUp,
     InheritedState,

@@ -13,7 +13,8 @@ import pytest
 from cluster.messages import Refusal, RoomRequest
 from cluster.rooms.behaviour import CrashError, UnknownMessageError
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom, RoomContext, TookTooLongError
-from cluster.rooms.quiz import BEHAVIOURS, PLAYERS_MAX, Quiz, QuizBehaviour
+from cluster.rooms.quiz import BEHAVIOURS, PLAYERS_MAX, QuizBehaviour
+from cluster.rooms.quiz_state import Quiz
 from cluster.runtime.rooms.files import LoggedOutput, RoomFileError, load_rooms
 from cluster.values.members import NodeId
 from cluster.values.rooms import CallbackContext

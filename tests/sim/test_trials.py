@@ -9,8 +9,8 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, RoomStarted
+from cluster.sim.invariants.rooms import running
 from cluster.sim.options import NAMES, REPORTED_FAILURE_NODES, FaultsName, draw_options
-from cluster.sim.room_invariants import running
 from cluster.sim.schedules import REPORTED_FAILURES, draw_episodes
 from cluster.sim.trial import Trial
 

@@ -6,7 +6,8 @@ import pytest
 
 from cluster.config import DEMO, SECOND
 from cluster.sim.cluster import NotReachedError, SimulatedCluster
-from cluster.sim.interactive import ManualFault, Rewind, Setup, WatchSession
+from cluster.sim.interactive.commands import ManualFault, Rewind, Setup
+from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START, World
 
 pytestmark = pytest.mark.wording

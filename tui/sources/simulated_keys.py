@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.api.routes_kv import describe_copy
 from cluster.messages import ReadResponse, Refusal, WriteResponse
-from cluster.sim.manual_requests import RequestResult
+from cluster.sim.interactive.manual_requests import RequestResult
 from cluster.values.crdt import typed
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions, live_siblings

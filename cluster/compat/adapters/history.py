@@ -12,7 +12,7 @@ from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan,
 from cluster.config import ArchitectureConfig
 from cluster.facts import Fact
 from cluster.lab.quiz_load import LoadHistory
-from cluster.sim.clients import values_of
+from cluster.sim.clients.keys import values_of
 from cluster.store.ring import fixed_master
 from cluster.values.crdt import typed
 from cluster.values.members import NOBODY, NodeId

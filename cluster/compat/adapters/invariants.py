@@ -9,8 +9,18 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.compat.adapters.operations import record_of
-from cluster.sim import invariants
-from cluster.sim.clients import KeyLog
+from cluster.sim.clients.keys import KeyLog
+from cluster.sim.invariants import base as invariants
+from cluster.sim.invariants.durability import (
+    DeletionInvariant,
+    DotInvariant,
+    HistoryInvariant,
+    OwnerInvariant,
+    SurvivalInvariant,
+)
+from cluster.sim.invariants.nodes import FactInvariant, IncidentInvariant, QueueInvariant
+from cluster.sim.invariants.responses import AnswerInvariant
+from cluster.sim.invariants.typed_values import TypedValueInvariant
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions
@@ -35,11 +45,11 @@ def _of_trial(kind: type) -> property:
 
 
 # The attributes in which a trial kept its invariants.
-answers, queues = _of_trial(invariants.AnswerInvariant), _of_trial(invariants.QueueInvariant)
-dots, deletions = _of_trial(invariants.DotInvariant), _of_trial(invariants.DeletionInvariant)
-words, incidents = _of_trial(invariants.FactInvariant), _of_trial(invariants.IncidentInvariant)
-exact, outcome = _of_trial(invariants.TypedValueInvariant), _of_trial(invariants.SurvivalInvariant)
-judged, readable = _of_trial(invariants.HistoryInvariant), _of_trial(invariants.OwnerInvariant)
+answers, queues = _of_trial(AnswerInvariant), _of_trial(QueueInvariant)
+dots, deletions = _of_trial(DotInvariant), _of_trial(DeletionInvariant)
+words, incidents = _of_trial(FactInvariant), _of_trial(IncidentInvariant)
+exact, outcome = _of_trial(TypedValueInvariant), _of_trial(SurvivalInvariant)
+judged, readable = _of_trial(HistoryInvariant), _of_trial(OwnerInvariant)
 
 
 class _Listener(invariants.Invariant):
@@ -53,7 +63,7 @@ class _Listener(invariants.Invariant):
         super().was_told(record_of(op), response)
 
 
-class Answers(_Listener, invariants.AnswerInvariant):
+class Answers(_Listener, AnswerInvariant):
     def __init__(self, world: World, write_quorum: int, lost_since: LostSince) -> None:
         super().__init__(_inputs(world, None, write_quorum, lost_since))
 
@@ -72,23 +82,23 @@ class Answers(_Listener, invariants.AnswerInvariant):
         self.check_all({})
 
 
-class Bounds(invariants.QueueInvariant):
+class Bounds(QueueInvariant):
     def __init__(self, world: World) -> None:
         super().__init__(_inputs(world))
 
 
-class Deletions(invariants.DeletionInvariant):
+class Deletions(DeletionInvariant):
     def __init__(self, world: World, lost_since: LostSince) -> None:
         super().__init__(_inputs(world, lost_since=lost_since))
 
-    store = invariants.DeletionInvariant.on_persist
+    store = DeletionInvariant.on_persist
 
 
-class Dots(invariants.DotInvariant):
+class Dots(DotInvariant):
     def __init__(self) -> None:
         super().__init__(_inputs())
 
-    store = invariants.DotInvariant.on_persist
+    store = DotInvariant.on_persist
 
 
 class _OnHistory(_Listener):
@@ -101,38 +111,38 @@ class _OnKey(_OnHistory):
         self.check_key(key.decode(), final, where)
 
 
-class Exact(_OnKey, invariants.TypedValueInvariant):
+class Exact(_OnKey, TypedValueInvariant):
     pass
 
 
-class Outcome(_OnKey, invariants.SurvivalInvariant):
+class Outcome(_OnKey, SurvivalInvariant):
     pass
 
 
-class Judged(_OnHistory, invariants.HistoryInvariant):
+class Judged(_OnHistory, HistoryInvariant):
     def judge(self, final: dict[bytes, Versions]) -> None:
         self.check_all({key.decode(): versions for key, versions in final.items()})
 
 
-class Incidents(invariants.IncidentInvariant):
+class Incidents(IncidentInvariant):
     def __init__(self, world: World) -> None:
         super().__init__(_inputs(world))
 
-    hear = invariants.IncidentInvariant.on_fact
+    hear = IncidentInvariant.on_fact
 
     def closed(self) -> None:
         if problem := self.describe_problem():
             raise invariants.InvariantBrokenError("incidents", problem)
 
 
-class Readable(_Listener, invariants.OwnerInvariant):
+class Readable(_Listener, OwnerInvariant):
     def __init__(self, world: World, history: KeyLog) -> None:
         super().__init__(replace(_inputs(world, history), gentle=True))
 
-    hear = invariants.OwnerInvariant.on_fact
+    hear = OwnerInvariant.on_fact
 
 
-class Words(invariants.FactInvariant):
+class Words(FactInvariant):
     def __init__(self, own: Callable[[NodeId, int], int | None]) -> None:
         super().__init__(_inputs())
         self._own = own
@@ -140,4 +150,4 @@ class Words(invariants.FactInvariant):
     def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
         return self._own(name, epoch)
 
-    hear = invariants.FactInvariant.on_fact
+    hear = FactInvariant.on_fact

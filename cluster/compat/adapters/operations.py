@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from cluster.analysis.history import OperationLog, text_of
 from cluster.compat.aliases import deprecated
-from cluster.sim.clients import UPDATES, KeyLog, KeyOperation, values_of
-from cluster.sim.room_clients import RoomOperation
+from cluster.sim.clients.keys import UPDATES, KeyLog, KeyOperation, values_of
+from cluster.sim.clients.rooms import RoomOperation
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import NO_TOKEN, Token
 from cluster.values.versions import Context, Versions

@@ -13,9 +13,9 @@ from cluster.config import MS, Config
 from cluster.effects import Response
 from cluster.inputs import Request
 from cluster.messages import Refusal, WriteResponse
-from cluster.sim.clients import KeyLog, MixedClients
+from cluster.sim.clients.keys import KeyLog, MixedClients
 from cluster.sim.cluster import SimulatedCluster
-from cluster.sim.invariants import SimConfig
+from cluster.sim.invariants.base import SimConfig
 from cluster.sim.simulator import PacketWatcher, World
 
 

@@ -18,7 +18,8 @@ from typing import Any, BinaryIO, Final, Generic
 import msgspec
 
 from cluster.experiments.compare import simulated as compare
-from cluster.sim.interactive import Play, Setup, WatchOrder, WatchSession
+from cluster.sim.interactive.commands import Play, Setup, WatchOrder
+from cluster.sim.interactive.session import WatchSession
 from cluster.sim.trial import TrialOrder, execute_trial_order
 from cluster.sim.workers import (
     ENDS_WITHIN_S,

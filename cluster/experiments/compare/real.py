@@ -59,7 +59,7 @@ from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError, LabFacts
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
-from cluster.sim.clients import values_of
+from cluster.sim.clients.keys import values_of
 from cluster.sim.faults import Episode
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import Address, NodeId
@@ -138,7 +138,7 @@ first.
 
 
 class ProcessNodes:
-    """Base class that implements `cluster.sim.clients.Nodes` with real processes and the system
+    """Base class that implements `cluster.sim.clients.base.Nodes` with real processes and the system
     clock.
     """
 

@@ -28,7 +28,8 @@ from cluster.analysis.history import ClientOperation
 from cluster.config import MS, SECOND
 from cluster.experiments.compare.results import ScheduleMark, ScheduleName
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
-from cluster.sim.clients import KeyClients, KeyOperation, Nodes
+from cluster.sim.clients.base import Nodes
+from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.faults import Episode
 from cluster.sim.simulator import RandomStreams
 from cluster.values.faults import LastingFault

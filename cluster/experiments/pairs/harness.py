@@ -18,9 +18,9 @@ from cluster.experiments.pairs.model import PairRun, Variant
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
 from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
-from cluster.rooms.runner import RoomProcess
+from cluster.rooms.process import RoomProcess
+from cluster.sim.clients.rooms import room_call
 from cluster.sim.cluster import CONCURRENT_REQUESTS, NotReachedError, SimulatedCluster, TimedAnswer
-from cluster.sim.room_clients import room_call
 from cluster.sim.simulator import FactWatcher, World
 from cluster.store.ring import partition_of
 from cluster.values.members import MemberState, NodeId

@@ -8,7 +8,8 @@ import pytest
 
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.config import MS, SECOND
-from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession
+from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from cluster.config import SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive import ManualFault, Play, Setup, WatchAnswer, WatchOrder, WatchSession
+from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchAnswer, WatchOrder
+from cluster.sim.interactive.session import WatchSession
 
 WARM_UP_US = 8 * SECOND
 """Simulated time before the measurement, in which the cluster forms."""

@@ -9,7 +9,8 @@ from random import Random
 import pytest
 
 from cluster.config import SECOND
-from cluster.sim.interactive import ManualFault, Play, Setup, WatchedWorld
+from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.session import WatchedWorld
 from tests.tui.headless import (
     COLOUR,
     see,

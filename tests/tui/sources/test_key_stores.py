@@ -12,8 +12,9 @@ from cluster.effects import Response
 from cluster.facts import Fact, OperationStarted, WatchSampled
 from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
-from cluster.sim.interactive import WORKLOAD_START_US, Setup
-from cluster.sim.manual_requests import RequestResult
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.manual_requests import RequestResult
+from cluster.sim.interactive.session import WORKLOAD_START_US
 from cluster.values.members import NodeId
 from cluster.values.versions import Sibling, Versions
 from tests.api.fake_node import FakeNode, window

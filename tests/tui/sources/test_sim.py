@@ -9,7 +9,8 @@ import pytest
 from textual.pilot import Pilot
 
 from cluster.config import SECOND
-from cluster.sim.interactive import STILL_REWINDING, Setup
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.session import STILL_REWINDING
 from cluster.sim.simulator import START
 from tests.tui.dashboard.test_app import see, see_text, shown
 from tui.dashboard.actions import FaultInjector

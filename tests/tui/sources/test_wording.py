@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.sim.interactive import Setup
+from cluster.sim.interactive.commands import Setup
 from cluster.values.members import MemberState, NodeId
 from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1

@@ -56,7 +56,7 @@ NODES_SHOWN: Final = 5
 """Default number of nodes in an interactive simulation."""
 ROOMS_SHOWN: Final = 8
 WATCHED_ALL: Final = 40
-"""As in `cluster.sim.interactive`."""
+"""As in `cluster.sim.interactive.session`."""
 SEEDS_MAX: Final = 1_000_000
 ENDS: Final = """\
 A simulation is deterministic: the same seed and options produce exactly the same run. To verify this,
@@ -318,7 +318,7 @@ def watch(args: argparse.Namespace) -> int:
             "--check."
         )
         raise CommandError(message, EXIT_USAGE)
-    from cluster.sim.interactive import Setup
+    from cluster.sim.interactive.commands import Setup
     from tui.app import run_sim
     from tui.cli.commands.run import fresh_seed
     from tui.sources.simulated import SimError

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from cluster.analysis.exports import elle_files, shiviz_log
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, MessageSent
-from cluster.sim.clients import history_rows, jepsen_history
+from cluster.sim.clients.keys import history_rows, jepsen_history
 from cluster.sim.options import REPORTED_FAILURE_NODES, WorldOptions
 from cluster.sim.schedules import draw_episodes
 from cluster.sim.trial import (

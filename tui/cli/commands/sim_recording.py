@@ -17,7 +17,8 @@ from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
-    from cluster.sim.interactive import ManualFault, Setup, WatchAnswer, WatchSession
+    from cluster.sim.interactive.commands import ManualFault, Setup, WatchAnswer
+    from cluster.sim.interactive.session import WatchSession
     from tui.recording.writer import Recorder
 
 BATCH_US: Final = 50_000
@@ -69,7 +70,7 @@ def record_simulation(
     setup: Setup, path: Path, duration_us: int, planned: list[PlannedFault], prog: str
 ) -> int:
     """Run a simulation and record its events in `path`. Print each injected fault with its time."""
-    from cluster.sim.interactive import WatchSession as Session
+    from cluster.sim.interactive.session import WatchSession as Session
     from cluster.sim.simulator import START
     from tui.cli.commands.record import creation_error, progress, write_error
     from tui.recording.writer import Recorder as Writing
@@ -116,7 +117,7 @@ def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFau
     if the command is not a valid fault.
     """
     from cluster.sim.faults import node_names
-    from cluster.sim.interactive import ManualFault as Fault
+    from cluster.sim.interactive.commands import ManualFault as Fault
     from cluster.values.faults import ORDERS
     from cluster.values.members import NodeId
     from tui.commands import InjectFault, InvalidCommandError, PressKey, parse_command
@@ -151,7 +152,7 @@ class _RecordedSimulation:
         self._bar = ProgressBar("s")
 
     def play(self, until: int) -> None:
-        from cluster.sim.interactive import Play
+        from cluster.sim.interactive.commands import Play
 
         try:
             while self.now < until:

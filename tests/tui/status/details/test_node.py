@@ -233,7 +233,8 @@ def test_removed_node_owns_nothing_and_its_log_includes_the_removal() -> None:
 
 @pytest.mark.wording
 def test_simulated_node_omits_host_metrics() -> None:
-    from cluster.sim.interactive import Play, Setup, WatchSession
+    from cluster.sim.interactive.commands import Play, Setup
+    from cluster.sim.interactive.session import WatchSession
     from cluster.sim.simulator import START as BEGAN
 
     theatre = WatchSession(Setup(5, 3))

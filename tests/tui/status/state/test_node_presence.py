@@ -9,7 +9,8 @@ from functools import cache
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.sim.interactive import START, ManualFault, Play, Setup, WatchSession
+from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.session import START, WatchSession
 from tests.tui.status.diagnoses import shown
 from tui.fold.fold import fold
 from tui.scene import Scene

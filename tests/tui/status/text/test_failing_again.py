@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import IncidentLog, advance
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession
+from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures, shown

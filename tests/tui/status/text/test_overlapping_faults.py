@@ -10,7 +10,8 @@ import pytest
 from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, SECOND
 from cluster.facts import HintsDelivered
-from cluster.sim.interactive import ManualFault, Play, Setup, WatchSession
+from cluster.sim.interactive.commands import ManualFault, Play, Setup
+from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from tests.tui.status.diagnoses import diagnosis, figures
 from tui.fold.fold import fold

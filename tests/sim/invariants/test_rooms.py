@@ -6,9 +6,12 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.rooms.claims import RoomClaims
-from cluster.rooms.quiz import Quiz, QuizBehaviour, encode_quiz
-from cluster.rooms.router import RoomRouter, RoomService
-from cluster.rooms.runner import RoomProcess, RoomRunner
+from cluster.rooms.process import RoomProcess
+from cluster.rooms.quiz import QuizBehaviour
+from cluster.rooms.quiz_state import Quiz, encode_quiz
+from cluster.rooms.router import RoomRouter
+from cluster.rooms.runner import RoomRunner
+from cluster.rooms.service import RoomService
 from cluster.sim.options import FaultsName, draw_options
 from cluster.sim.trial import run_trial
 from cluster.values.rooms import Token

@@ -13,8 +13,9 @@ from cluster.analysis.linearizability.check import check_linearizable, with_fina
 from cluster.facts import Fact, MasterChosen, TermBegan
 from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest
-from cluster.sim.clients import CLIENT_TIMEOUT_US, KeyClients, SeededNodes, values_of
-from cluster.sim.invariants import Invariant, InvariantBrokenError, InvariantContext
+from cluster.sim.clients.base import SeededNodes
+from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, values_of
+from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.options import WorldOptions
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions

@@ -19,15 +19,8 @@ from cluster.facts import (
     TermBegan,
     WorkloadCounted,
 )
-from cluster.sim.interactive import (
-    ManualFault,
-    Play,
-    Rewind,
-    Setup,
-    StepOnce,
-    WatchAnswer,
-    WatchSession,
-)
+from cluster.sim.interactive.commands import ManualFault, Play, Rewind, Setup, StepOnce, WatchAnswer
+from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import NodeId
 

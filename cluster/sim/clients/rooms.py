@@ -13,7 +13,7 @@ from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms.quiz import CHOICES_MAX
-from cluster.sim.clients import Clients, TriedOperation
+from cluster.sim.clients.base import Clients, TriedOperation
 from cluster.sim.options import RoomsDrawn, SimulatedRoom
 from cluster.sim.simulator import World
 from cluster.values.rooms import NO_TOKEN, Token

@@ -6,8 +6,8 @@ from cluster.analysis.history import ClientOperation
 from cluster.analysis.linearizability.check import check_linearizable
 from cluster.config import DEMO, MS, SECOND
 from cluster.messages import PutRequest
-from cluster.sim.clients import CLIENT_TIMEOUT_US, KeyClients, KeyLog
-from cluster.sim.invariants import HistoryInvariant
+from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, KeyLog
+from cluster.sim.invariants.durability import HistoryInvariant
 from cluster.sim.options import draw_options
 from cluster.sim.simulator import World
 from cluster.sim.trial import Trial

@@ -20,21 +20,18 @@ from cluster.facts import (
     RingChanged,
 )
 from cluster.messages import WriteResponse
-from cluster.sim.clients import KeyLog
+from cluster.sim.clients.keys import KeyLog
 from cluster.sim.faults import Episode
-from cluster.sim.invariants import (
-    AnswerInvariant,
+from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
+from cluster.sim.invariants.durability import (
     DeletionInvariant,
     DotInvariant,
-    FactInvariant,
     HistoryInvariant,
-    IncidentInvariant,
-    InvariantBrokenError,
-    InvariantContext,
     OwnerInvariant,
-    QueueInvariant,
     SurvivalInvariant,
 )
+from cluster.sim.invariants.nodes import FactInvariant, IncidentInvariant, QueueInvariant
+from cluster.sim.invariants.responses import AnswerInvariant
 from cluster.sim.simulator import World
 from cluster.store.ring import partition_of
 from cluster.values.members import Address, Claim, MemberState, NodeId

@@ -8,7 +8,7 @@ from typing import Any
 from cluster.analysis.exports import elle_files, pair_with_completions
 from cluster.analysis.history import OperationKind
 from cluster.config import SECOND, DataConfig
-from cluster.sim.clients import KeyLog, jepsen_history
+from cluster.sim.clients.keys import KeyLog, jepsen_history
 from cluster.sim.options import draw_options
 from cluster.sim.trial import Trial
 from cluster.values.crdt import CounterAdd, SetAdd, Update, update_versions

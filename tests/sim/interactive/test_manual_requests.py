@@ -9,15 +9,14 @@ import pytest
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, OperationFinished
 from cluster.messages import ReadResponse, WriteResponse
-from cluster.sim.interactive import (
-    WORKLOAD_START_US,
-    ManualFault,
-    Play,
-    Rewind,
-    Setup,
-    WatchSession,
+from cluster.sim.interactive.commands import ManualFault, Play, Rewind, Setup
+from cluster.sim.interactive.manual_requests import (
+    TIMEOUT_US,
+    ManualRequest,
+    ReplicaQuery,
+    RequestResult,
 )
-from cluster.sim.manual_requests import TIMEOUT_US, ManualRequest, ReplicaQuery, RequestResult
+from cluster.sim.interactive.session import WORKLOAD_START_US, WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import NodeId
 

@@ -19,11 +19,11 @@ from cluster.facts import Fact, NameClaimed, NameWon, RoomStarted, SupervisorEsc
 from cluster.inputs import RoomsQuery
 from cluster.messages import RoomRequest, RoomResponse
 from cluster.node import Node
+from cluster.rooms.process import RoomProcess
 from cluster.rooms.quiz import CLOSE
-from cluster.rooms.runner import RoomProcess
-from cluster.sim.invariants import InvariantBrokenError, SimConfig
+from cluster.sim.clients.rooms import RoomClients, RoomOperation
+from cluster.sim.invariants.base import InvariantBrokenError, SimConfig
 from cluster.sim.options import SimulatedRoom, WorldOptions
-from cluster.sim.room_clients import RoomClients, RoomOperation
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN, Token

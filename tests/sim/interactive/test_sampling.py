@@ -8,9 +8,10 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, MessageSent, WatchSampled
-from cluster.sim.interactive import WATCHED, ManualFault, Setup, WatchSession, sample_evenly
+from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.sim.interactive.session import WATCHED, WatchSession, sample_evenly
 from cluster.sim.simulator import FAULT_SOURCE, START
-from tests.sim.test_watch import play
+from tests.sim.interactive.test_session import play
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.members.screen import paint as paint_matrix

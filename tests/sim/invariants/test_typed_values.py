@@ -9,13 +9,14 @@ import pytest
 from cluster.analysis.history import OperationKind
 from cluster.config import DataConfig
 from cluster.messages import ReadResponse
-from cluster.sim.clients import KeyLog, KeyOperation
-from cluster.sim.invariants import InvariantBrokenError, TypedValueInvariant, ViolationCode
+from cluster.sim.clients.keys import KeyLog, KeyOperation
+from cluster.sim.invariants.base import InvariantBrokenError, ViolationCode
+from cluster.sim.invariants.typed_values import TypedValueInvariant
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update, update_versions
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, Context, Versions
 from tests.message_data import extract_data
-from tests.sim.test_invariants import judged
+from tests.sim.invariants.test_invariants import judged
 
 PROOF = (NodeId("n1"), NodeId("n2"))
 COUNTER, SET = "c0", "s1"

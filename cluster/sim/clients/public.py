@@ -21,7 +21,8 @@ from cluster.config import SECOND, Config
 from cluster.effects import Response
 from cluster.inputs import Request
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, UpdateRequest
-from cluster.sim.clients import KeyClients, KeyOperation, NoResponse
+from cluster.sim.clients.base import NoResponse
+from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.http_routes import serve
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 

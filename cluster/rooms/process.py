@@ -1,0 +1,210 @@
+"""The in-memory state of a running room."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any, Literal
+
+from msgspec import Struct, field
+
+from cluster.messages import (
+    RoomRequest,
+)
+from cluster.rooms.behaviour import Behaviour, CallbackResult
+from cluster.rooms.call_receipts import CallReceipts
+from cluster.rooms.json_room import JsonBehaviour
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.rooms import (
+    NO_TOKEN,
+    CallbackContext,
+    Checkpoint,
+    Keep,
+    Token,
+)
+from cluster.values.snapshot import RoomRow
+from cluster.values.versions import Context
+
+RoomStatus = Literal["starting", "serving", "moving"]
+
+
+class Caller(Struct, frozen=True):
+    """The address for a room's response. `number` identifies the call. `node` is the node that made
+    the call, and is empty for a local call.
+    """
+
+    number: int
+    node: NodeId = NOBODY
+
+
+class QueuedMessage(Struct, frozen=True):
+    caller: Caller
+    request: RoomRequest
+    at: int
+
+
+class WaitingReply(Struct, frozen=True):
+    """A reply that has been computed, and is waiting for the room's state to be persisted."""
+
+    caller: Caller
+    reply: bytes
+    at: int
+
+
+def _empty_queue() -> deque[QueuedMessage]:
+    return deque()
+
+
+class PendingCallbacks(Struct):
+    """The callbacks that a user-defined room is waiting to run, such as due reminders. Messages in
+    the room's mailbox aren't included.
+    """
+
+    behaviour: JsonBehaviour
+    awake: bool = False
+    reminders: dict[str, int] = {}
+    """The due time of each reminder that is due, by name and oldest first."""
+    scheduled: bool = False
+    """Whether the room has a job that is queued or running."""
+    message: QueuedMessage | None = None
+    """The message for which the running job was built."""
+
+
+class RoomProcess(Struct):
+    """A running room, with its state, its mailbox and its pending replies."""
+
+    name: str
+    partition: int
+    behaviour: Behaviour[Any]
+    keep: Keep
+    argument: bytes
+    token: Token
+    state: Any
+    safe: Any
+    """The last state that is known to be persisted. It is the same object as `state` if there are
+    no unsaved changes.
+    """
+    context: Context
+    """Causal context of the stored versions that the state includes. The next checkpoint replaces
+    these versions.
+    """
+    since: int
+    status: RoomStatus = "serving"
+    to: NodeId = NOBODY
+    """Node to which the room is moving, if any."""
+    size: int = 0
+    """Size of the last checkpoint in bytes."""
+    writing: bool = False
+    stored: bool = True
+    """Whether the current token has been written to the room's record."""
+    over: Token = NO_TOKEN
+    """The highest token that preceded this process's token."""
+    waiting: list[WaitingReply] = []
+    """Replies that are waiting for the next checkpoint."""
+    under_way: list[WaitingReply] = []
+    """Replies that are waiting for the checkpoint in progress."""
+    events: list[bytes] = []
+    """Events to publish after the next checkpoint."""
+    events_under_way: list[bytes] = []
+    queue: deque[QueuedMessage] = field(default_factory=_empty_queue)
+    """Messages that haven't been handled yet, for example because the room is starting or moving.
+    """
+    floor: int = 0
+    """Number of the highest token that has fenced off this process."""
+    givers: list[tuple[NodeId, Token, bool]] = []
+    """Handoffs that were merged into this process and are acknowledged once it is persisted. Each
+    entry has the sender, its token, and whether both processes were running at once.
+    """
+    taken: Token = NO_TOKEN
+    """Token of the last process that was handed off to this one."""
+    watched_until: int = 0
+    """Time until which the room is assumed to have subscribers."""
+    closer: QueuedMessage | None = None
+    """The pending request to close the room, if any."""
+    words: set[str] = set()
+    """Names of the room's active timers."""
+    given_at: int = 0
+    """Time at which the state was last sent to the room's new node."""
+    stay_until: int = 0
+    """Earliest time for another move after a rejected handoff."""
+    retry_at: int = 0
+    """Time at which to retry a checkpoint that failed to reach a quorum."""
+    tries: int = 0
+    reread: bool = False
+    """Whether the record must be read before the next checkpoint, because it might have versions
+    that the state doesn't include.
+    """
+    beyond: Context = {}
+    """Causal context of stored versions that `context` doesn't cover. Only closing the room
+    replaces them.
+    """
+    pending: PendingCallbacks | None = None
+    """The pending callbacks of a user-defined room, or None for a built-in room."""
+    calls: CallReceipts = field(default_factory=CallReceipts)
+    """The receipts of the requests that `state` includes."""
+
+    @property
+    def dirty(self) -> bool:
+        is_changed = self.keep == "checkpoint" and self.state is not self.safe
+        return is_changed or not self.stored or self.calls.must_save
+
+    def needs_callback(self, request: RoomRequest) -> bool:
+        """Return whether the behaviour has to run in order to handle a request."""
+        return request.act in ("call", "cast") and self.calls.earlier_reply(request) is None
+
+    @property
+    def load(self) -> int:
+        return len(self.queue) + len(self.waiting) + len(self.under_way)
+
+    def callback_context(self, now: int) -> CallbackContext:
+        return CallbackContext(now, self.name, self.token.actor)
+
+    def step(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
+        """Pass one message to the behaviour and return the result. The caller treats any exception
+        except `UnknownMessageError` as a crash.
+        """
+        run = (
+            self.behaviour.handle_cast
+            if message.request.act == "cast"
+            else self.behaviour.handle_call
+        )
+        return run(self.state, message.request.message, self.callback_context(now))
+
+    def blob(self) -> bytes:
+        return self.behaviour.checkpoint(self.state)
+
+    def record(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
+        state = blob if self.keep == "checkpoint" else None
+        name = self.behaviour.name
+        return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)
+
+    def merge_state(self, blob: bytes) -> None:
+        """Merge the serialized state of another process of the same room into this process's state."""
+        try:
+            other = self.behaviour.restored(blob)
+        except ValueError:
+            return  # The bytes aren't a valid state for this behaviour.
+        merged = self.behaviour.merge(self.state, other)
+        if merged != self.state:
+            self.state = merged
+
+    def row(self) -> RoomRow:
+        return RoomRow(
+            self.name,
+            self.behaviour.name,
+            self.token,
+            self.status,
+            self.size,
+            self.load,
+            self.since,
+            self.to,
+            self.keep,
+            blocked=self.tries > 0,
+        )
+
+
+def pop_expired(messages: deque[QueuedMessage], before: int) -> list[QueuedMessage]:
+    """Remove and return the queued messages that arrived before the time `before`."""
+    removed: list[QueuedMessage] = []
+    while messages and messages[0].at < before:
+        removed.append(messages.popleft())
+    return removed

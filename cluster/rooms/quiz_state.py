@@ -1,0 +1,248 @@
+"""The state of a quiz room, with its merge function and its encoding."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct, structs
+
+from cluster.undecodable import UNDECODABLE
+
+REMEMBERED_QUESTIONS: Final = 2
+"""Number of recent questions for which the room stores who answered, to detect duplicates. The
+current and the previous question are enough, because clients retry within the duration of one
+question. Each question costs about 4 bytes per player.
+"""
+
+CounterValue = Annotated[int, Meta(ge=0, le=2**62)]
+NameIndex = Annotated[int, Meta(ge=0)]
+
+
+class QuizQuestion(Struct, frozen=True, array_like=True, order=True):
+    """The current or most recent question of a quiz. In a merge, the greater question wins."""
+
+    number: Annotated[int, Meta(ge=1)]
+    actor: str
+    """The process that asked the question. Both sides of a network partition can use the same
+    number.
+    """
+    closed: bool
+    """Whether the question is closed. When two copies of one question are merged, the closed copy
+    wins.
+    """
+    text: str
+    choices: tuple[str, ...]
+    right: int
+    points: CounterValue
+    closes_at: int = -1
+    """Unix time in microseconds at which the question closes, on the clock of the node that
+    received it. -1 means never.
+    """
+
+
+class ProcessCounts(Struct, frozen=True):
+    """The counters of one process of a quiz room. They never decrease."""
+
+    answers: int = 0
+    right: int = 0
+    cheers: int = 0
+    scores: dict[str, int] = {}
+    """Points by player, omitting players who have none."""
+
+
+class Quiz(Struct, frozen=True):
+    """The immutable state of a quiz room."""
+
+    title: str = ""
+    players: frozenset[str] = frozenset()
+    question: QuizQuestion | None = None
+    ledgers: dict[str, ProcessCounts] = {}
+    """Counters of each process, by actor."""
+    given: dict[int, dict[str, bool]] = {}
+    """Whether each player's answer was correct, for the last `REMEMBERED_QUESTIONS` questions by
+    number.
+    """
+
+    def score(self, player: str) -> int:
+        return sum(ledger.scores.get(player, 0) for ledger in self.ledgers.values())
+
+    def scores(self) -> dict[str, int]:
+        """Return the total points of each player who has any, sorted by descending score and then
+        by name.
+        """
+        total: dict[str, int] = {}
+        for ledger in self.ledgers.values():
+            for player, points in ledger.scores.items():
+                total[player] = total.get(player, 0) + points
+        return dict(sorted(total.items(), key=lambda entry: (-entry[1], entry[0])))
+
+    def answers(self) -> int:
+        return sum(ledger.answers for ledger in self.ledgers.values())
+
+    def right(self) -> int:
+        return sum(ledger.right for ledger in self.ledgers.values())
+
+    def cheers(self) -> int:
+        return sum(ledger.cheers for ledger in self.ledgers.values())
+
+
+def with_player(game: Quiz, player: str) -> Quiz:
+    return structs.replace(game, players=game.players | {player})
+
+
+def with_question(game: Quiz, question: QuizQuestion) -> Quiz:
+    given = _keep_latest({**game.given, question.number: game.given.get(question.number, {})})
+    return structs.replace(game, question=question, given=given)
+
+
+def with_answer(game: Quiz, actor: str, player: str, question: QuizQuestion, right: bool) -> Quiz:
+    """Return a copy of the quiz that includes one more answer. The answer is added to the counters
+    of the process `actor`. A new player joins the quiz by answering.
+    """
+    ledger = game.ledgers.get(actor, ProcessCounts())
+    scores = ledger.scores
+    if right:
+        scores = {**scores, player: scores.get(player, 0) + question.points}
+    ledger = ProcessCounts(ledger.answers + 1, ledger.right + right, ledger.cheers, scores)
+    results = {**game.given.get(question.number, {}), player: right}
+    return structs.replace(
+        with_player(game, player) if player not in game.players else game,
+        ledgers={**game.ledgers, actor: ledger},
+        given={**game.given, question.number: results},
+    )
+
+
+def with_cheer(game: Quiz, actor: str) -> Quiz:
+    ledger = game.ledgers.get(actor, ProcessCounts())
+    ledger = structs.replace(ledger, cheers=ledger.cheers + 1)
+    return structs.replace(game, ledgers={**game.ledgers, actor: ledger})
+
+
+def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
+    """Merge two quiz states. The merge is commutative, associative and idempotent.
+
+    A player who answered the same question on both sides of a network partition is counted twice,
+    and is recorded as correct if either answer was.
+    """
+    ledgers = {
+        actor: _merge_counts(
+            a.ledgers.get(actor, ProcessCounts()), b.ledgers.get(actor, ProcessCounts())
+        )
+        for actor in sorted({*a.ledgers, *b.ledgers})
+    }
+    given = {number: dict(results) for number, results in a.given.items()}
+    for number, results in b.given.items():
+        merged = given.setdefault(number, {})
+        for player, right in results.items():
+            merged[player] = merged.get(player, False) or right
+    return Quiz(
+        title=max(a.title, b.title),
+        players=a.players | b.players,
+        question=_max_question(a.question, b.question),
+        ledgers=ledgers,
+        given=_keep_latest(given),
+    )
+
+
+def _max_question(a: QuizQuestion | None, b: QuizQuestion | None) -> QuizQuestion | None:
+    if a is None or b is None:
+        return b if a is None else a
+    return max(a, b)
+
+
+def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
+    scores = {
+        player: max(a.scores.get(player, 0), b.scores.get(player, 0))
+        for player in sorted({*a.scores, *b.scores})
+    }
+    return ProcessCounts(
+        max(a.answers, b.answers), max(a.right, b.right), max(a.cheers, b.cheers), scores
+    )
+
+
+def _keep_latest(given: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
+    """Return the recorded answers for only the most recent questions. The questions are chosen by
+    number, which keeps merges commutative.
+    """
+    return {number: given[number] for number in sorted(given)[-REMEMBERED_QUESTIONS:]}
+
+
+class _PackedLedger(Struct, frozen=True, array_like=True):
+    answers: CounterValue
+    right: CounterValue
+    cheers: CounterValue
+    scores: tuple[tuple[NameIndex, CounterValue], ...]
+
+
+class _Packed(Struct, frozen=True, array_like=True):
+    """The stored form of a quiz, in which each player name appears once and is referenced by index."""
+
+    title: str
+    names: tuple[str, ...]
+    question: QuizQuestion | None
+    ledgers: dict[str, _PackedLedger]
+    given: dict[int, tuple[tuple[NameIndex, ...], tuple[NameIndex, ...]]]
+    """Indexes of the players who answered incorrectly and correctly, by question number."""
+
+
+_encoder: Final = msgspec.msgpack.Encoder()
+_decoder: Final = msgspec.msgpack.Decoder(_Packed)
+
+
+def encode_quiz(game: Quiz) -> bytes:
+    """Serialize a quiz deterministically. The result takes about the size of the player names plus
+    5 bytes per score.
+    """
+    names = tuple(sorted(game.players))
+    index_of = {name: index for index, name in enumerate(names)}
+    ledgers = {
+        actor: _PackedLedger(
+            ledger.answers,
+            ledger.right,
+            ledger.cheers,
+            tuple(sorted((index_of[name], points) for name, points in ledger.scores.items())),
+        )
+        for actor, ledger in sorted(game.ledgers.items())
+    }
+    given = {
+        number: (
+            _player_indexes(results, index_of, False),
+            _player_indexes(results, index_of, True),
+        )
+        for number, results in sorted(game.given.items())
+    }
+    return _encoder.encode(_Packed(game.title, names, game.question, ledgers, given))
+
+
+def _player_indexes(
+    results: dict[str, bool], index_of: dict[str, int], right: bool
+) -> tuple[int, ...]:
+    return tuple(sorted(index_of[name] for name, correct in results.items() if correct == right))
+
+
+def decode_quiz(blob: bytes) -> Quiz:
+    """Deserialize a quiz. Raise `ValueError` if the bytes aren't a valid quiz."""
+    try:
+        packed = _decoder.decode(blob)
+        names = packed.names
+        return Quiz(
+            title=packed.title,
+            players=frozenset(names),
+            question=packed.question,
+            ledgers={
+                actor: ProcessCounts(
+                    ledger.answers,
+                    ledger.right,
+                    ledger.cheers,
+                    {names[index]: points for index, points in ledger.scores},
+                )
+                for actor, ledger in packed.ledgers.items()
+            },
+            given={
+                number: {names[index]: bool(right) for right in (0, 1) for index in results[right]}
+                for number, results in packed.given.items()
+            },
+        )
+    except (IndexError, *UNDECODABLE) as error:
+        raise ValueError(f"invalid quiz state: {error}") from error

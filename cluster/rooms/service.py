@@ -1,0 +1,569 @@
+"""The room subsystem of a node."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Literal
+
+from msgspec.structs import replace
+
+from cluster.config import Config
+from cluster.effects import Records
+from cluster.facts import SupervisorEscalated
+from cluster.inputs import RequestId, RoomsQuery, TimerKey
+from cluster.membership.membership import Membership
+from cluster.messages import (
+    Refusal,
+    RoomAnswer,
+    RoomAsk,
+    RoomHandoff,
+    RoomHandoffAck,
+    RoomListAnswer,
+    RoomListAsk,
+    RoomNotHere,
+    RoomRecall,
+    RoomRequest,
+    RoomWatch,
+)
+from cluster.outbox import Outbox
+from cluster.rooms.claims import ReceivedRoom, RoomClaims, misdirected
+from cluster.rooms.execution import WorkerBehaviour
+from cluster.rooms.handoff import Handoffs
+from cluster.rooms.process import Caller, QueuedMessage, RoomProcess
+from cluster.rooms.quarantine import quarantine_message
+from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
+from cluster.rooms.registry import RoomHomes, RoomRegistry
+from cluster.rooms.router import RoomRouter
+from cluster.rooms.runner import RoomRunner
+from cluster.rooms.supervisor import Escalate, GiveUp, Restart, StateHeirs, Supervisor
+from cluster.store.coordinator import Coordinator
+from cluster.store.placement import Placement
+from cluster.store.policy import Policy
+from cluster.streams.topics import Topics
+from cluster.values.members import MemberState, NodeId
+from cluster.values.room_jobs import WorkerReport
+from cluster.values.rooms import (
+    NO_TOKEN,
+    ROOM_NAME_PATTERN,
+    ROOM_TOPICS,
+    Token,
+    decode_checkpoint,
+    room_topic,
+)
+from cluster.values.snapshot import RoomCode, RoomCounts, RoomRow
+from cluster.values.versions import Record
+
+LISTED_ROOMS_MAX = 16
+"""Maximum number of room names in each list of a `RoomCode`."""
+
+
+RoomMessage = (
+    RoomAsk
+    | RoomAnswer
+    | RoomHandoff
+    | RoomHandoffAck
+    | RoomRecall
+    | RoomNotHere
+    | RoomListAsk
+    | RoomListAnswer
+    | RoomWatch
+)
+TICK = ("rooms", "tick")
+REVIEW_TIMER = ("rooms", "look")
+SCAN = ("rooms", "scan")
+
+
+class RoomService:
+    """The room subsystem of one node. It connects the components that route calls to rooms and that
+    start, run, move and supervise rooms.
+    """
+
+    def __init__(
+        self,
+        out: Outbox,
+        config: Config,
+        members: Membership,
+        placement: Placement,
+        coordinator: Coordinator,
+        records: Records,
+        topics: Topics,
+    ) -> None:
+        self._out = out
+        self._config = config.rooms
+        self._write_quorum = config.data.write_quorum
+        self._members = members
+        self.policy: Policy = coordinator.policy
+        self.homes = RoomHomes(config, members, placement)
+        self.registry = RoomRegistry(config, records)
+        runner = self.runner = RoomRunner(
+            out, config.rooms, members, coordinator, self.homes, self.registry
+        )
+        self.claims = RoomClaims(out, members, runner)
+        self._jobs = self.claims.user_rooms.jobs
+        self._failures = self.claims.user_rooms.failures
+        self.handoffs = Handoffs(out, members, runner)
+        self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
+        self._supervisor = Supervisor(config.rooms)
+        self._heirs: StateHeirs[Any] = StateHeirs(config.rooms)
+        self._conflicts: dict[str, None] = {}
+        """Rooms on this node whose record another process has written to."""
+        self._ticking = False
+        self._review_scheduled = False
+        self._pulse_due: int | None = None
+        """Time of the node's next periodic report. If it is overdue, the node has been paused."""
+        runner.on_crash = self._on_crash
+        runner.on_late = lambda message: self._deliver_locally(
+            message.caller, message.request, NO_TOKEN
+        )
+        runner.on_rival = self._resolve_conflict
+        runner.on_written = self.handoffs.on_checkpoint_written
+        runner.on_publish = lambda room, payload: topics.announce(room_topic(room), payload)
+        runner.on_local = self.router.on_call_response
+        self.handoffs.on_lost = lambda process: self.claims.start(process.name, "merged")
+        self._topics = topics
+        self._watch_due = 0
+        self.router.on_here = self._deliver_locally
+        self.router.rows = self.rows
+
+    @property
+    def running(self) -> dict[str, RoomProcess]:
+        return self.runner.running
+
+    @property
+    def possible(self) -> bool:
+        """Whether the cluster's architecture supports rooms. Rooms require either replicas that
+        merge their data or a single-node architecture.
+        """
+        return self.policy.merges or self._out.config.architecture.kind == "single"
+
+    # --- startup and timers ---------------------------------------------------------------------
+
+    def boot(self) -> None:
+        """Start scanning the disk for room records."""
+        if self.possible:
+            self._out.set_timer(SCAN, self._out.now)
+
+    def timer(self, words: TimerKey) -> None:
+        match words:
+            case ["tick"]:
+                self._ticking = False
+                self._tick()
+            case ["look"]:
+                self._review_scheduled = False
+                self._review_placement()
+            case ["job"]:
+                self._jobs.on_timer()
+                self._schedule_tick()
+            case ["scan"]:
+                if self.registry.scan_next_page():
+                    self._out.set_timer(SCAN, self._out.now)
+                self.schedule_review()
+            case _:
+                pass
+
+    def _tick(self) -> None:
+        self._send_watches()
+        has_subscribers = bool(self._topics.subscribers.topics(ROOM_TOPICS))
+        busy = [
+            has_subscribers,
+            self.claims.tick(),
+            self.handoffs.tick(),
+            self.runner.tick(),
+            self.router.tick(),
+        ]
+        if any(busy):
+            self._schedule_tick()
+
+    def on_subscribers_changed(self) -> None:
+        """Handle a change in the subscribers of a topic on this node."""
+        self._watch_due = 0
+        self._send_watches()
+        self._schedule_tick()
+
+    def _send_watches(self) -> None:
+        """Tell the node that runs each room that the room has subscribers on this node."""
+        now = self._out.now
+        if self._watch_due > now:
+            return
+        self._watch_due = now + self._config.watch_us
+        for topic in self._topics.subscribers.topics(ROOM_TOPICS):
+            room = topic.removeprefix(ROOM_TOPICS)
+            home = self.homes.home(room)
+            if home == self._out.name:
+                self._on_watch(room)
+            elif home is not None and re.fullmatch(ROOM_NAME_PATTERN, room):
+                self._out.send(home, self._members.address(home), "stream", RoomWatch(room))
+
+    def _on_watch(self, room: str) -> None:
+        process = self.running.get(room)
+        if process is not None:
+            process.watched_until = self._out.now + 2 * self._config.watch_us
+
+    def _schedule_tick(self) -> None:
+        if not self._ticking:
+            self._ticking = True
+            self._out.set_timer(TICK, self._out.now + self._config.tick_us)
+
+    def schedule_review(self) -> None:
+        """Schedule a check of which rooms should run on this node. The check runs as soon as the
+        node has finished handling the current event.
+        """
+        if not self._review_scheduled and (self.registry.known or self.running):
+            self._review_scheduled = True
+            self._out.set_timer(REVIEW_TIMER, self._out.now)
+
+    def _review_placement(self) -> None:
+        own_name = self._out.name
+        if self._members.leaving:
+            return
+        conflicts, self._conflicts = self._conflicts, {}
+        for name in conflicts:
+            if name in self.running:
+                self._resolve_conflict(self.running[name])
+        self.handoffs.review()
+        for name, known in list(self.registry):
+            if name in self.running or known.failed or name in self.claims.open:
+                continue
+            if self.homes.of(known.partition) == own_name:
+                self.claims.start(name, "died")
+        self._schedule_tick()
+
+    def record_changed(self, partition: int, key: bytes, record: Record | None) -> None:
+        """Handle a change to a record on this node's disk. `record` is None if the record was
+        removed.
+        """
+        name = self.registry.on_record_changed(partition, key, record)
+        if name is None or record is None:
+            return
+        process = self.running.get(name)
+        if process is None:
+            self.schedule_review()
+            return
+        context = process.context
+        unseen = [s for s in record.versions.siblings if context.get(s.actor, 0) < s.counter]
+        if any(
+            (c := decode_checkpoint(s)) is not None and c.token != process.token for s in unseen
+        ):
+            self._conflicts.setdefault(name)
+            self.schedule_review()
+
+    # --- requests -------------------------------------------------------------------------------
+
+    def request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
+        if not self.possible:
+            kind = self._out.config.architecture.kind
+            detail = (
+                f"the {kind} architecture doesn't support rooms, which require replicas that "
+                "merge their data"
+            )
+            self._out.reply(request_id, Refusal(409, "no rooms", detail))
+        elif isinstance(request, RoomsQuery):
+            self.router.list_cluster_rooms(request_id)
+            self._schedule_tick()
+        else:
+            self.router.submit_call(request_id, request)
+            self._schedule_tick()
+
+    def on_worker_report(self, request_id: RequestId, report: WorkerReport) -> None:
+        self._jobs.on_worker_report(request_id, report)
+        self._schedule_tick()
+
+    def _needs_worker(self, request: RoomRequest) -> bool:
+        known = self.registry.known.get(request.room)
+        if (process := self.running.get(request.room)) is not None:
+            kind = process.behaviour.name
+        elif known is not None:
+            kind = known.behaviour
+        else:
+            kind = request.behaviour if request.act == "open" else ""
+        return isinstance(BEHAVIOURS.get(kind), WorkerBehaviour)
+
+    def _deliver_locally(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
+        """Deliver a message to a room that runs on this node, or start the room here if it isn't
+        running yet.
+        """
+        if self._jobs.worker_error and self._needs_worker(request):
+            detail = (
+                f"not applied: {self._out.name} has no worker for rooms: {self._jobs.worker_error}"
+            )
+            self.runner.respond(caller, Refusal(503, "no worker", detail))
+            return
+        name = request.room
+        message = QueuedMessage(caller, request, self._out.now)
+        process = self.running.get(name)
+        if process is not None:
+            if request.write_id is not None and self._was_paused():
+                # The request waited during a pause, so another node might have applied a repeat.
+                self._verify_ownership(process)
+            if fence > process.token:
+                self._fence_and_resolve(process, fence)
+            self.runner.deliver(process, message)
+        elif name in self.claims.open or self._has_capacity():
+            self.claims.start(name, "died", messages=(message,), floor=fence.number)
+        else:
+            capacity_detail = (
+                f"not applied: this node already runs the maximum of {self._config.rooms_max} rooms"
+            )
+            self.runner.respond(caller, Refusal(503, "too many rooms", capacity_detail))
+        self._schedule_tick()
+
+    def _has_capacity(self) -> bool:
+        return len(self.running) + len(self.claims.open) < self._config.rooms_max
+
+    # --- messages from other nodes --------------------------------------------------------------
+
+    def on_message(self, body: RoomMessage, sender: NodeId) -> None:
+        match body:
+            case RoomAsk(number, request, fence, _):
+                self._on_remote_call(Caller(number, sender), request, fence)
+            case RoomAnswer(number, response):
+                self.router.on_call_response(number, response)
+            case RoomHandoff():
+                self._on_handoff(body, sender)
+            case RoomHandoffAck():
+                self.handoffs.on_ack(body, sender)
+            case RoomRecall(room, token):
+                self._on_recall(room, token, sender)
+            case RoomNotHere(room, token):
+                self.claims.on_room_gone(room, token)
+            case RoomWatch(room):
+                self._on_watch(room)
+                return
+            case RoomListAsk(number):
+                survey = RoomListAnswer(number, tuple(self.rows()))
+                self._out.send(sender, self._members.address(sender), "stream", survey)
+            case RoomListAnswer(number, rows):
+                self.router.on_room_list(number, rows, sender)
+        self._schedule_tick()
+
+    def _on_remote_call(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
+        if not self.possible or self._members.leaving:
+            self.runner.respond(caller, misdirected(None))
+            return
+        home = self.homes.home(request.room)
+        if request.room in self.running or home == self._out.name:
+            self._deliver_locally(caller, request, fence)
+        else:
+            self.runner.respond(caller, misdirected(home))
+
+    def _on_handoff(self, handoff: RoomHandoff, sender: NodeId) -> None:
+        process = self.running.get(handoff.room)
+        if process is not None and process.taken == handoff.token and process.stored:
+            ack = RoomHandoffAck(handoff.room, handoff.token, process.token, twin=False)
+            self._out.send(sender, self._members.address(sender), "stream", ack)
+            return
+        is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving
+        if not (self.possible and is_home):
+            reason = f"{self._out.name} does not consider itself the room's home"
+            ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
+            self._out.send(sender, self._members.address(sender), "stream", ack)
+            return
+        self.claims.on_handoff(ReceivedRoom(handoff, sender))
+
+    def _on_recall(self, room: str, token: Token, sender: NodeId) -> None:
+        process = self.running.get(room)
+        if process is None:
+            claim = self.claims.open.get(room)
+            if claim is None or claim.step == "bringing":
+                not_here = RoomNotHere(room, token)
+                self._out.send(sender, self._members.address(sender), "stream", not_here)
+        elif self.homes.home(room) == sender:
+            self.handoffs.enqueue(process)
+            self.handoffs.start_queued()
+        # Otherwise, the nodes' views differ. That lasts until one view changes or the room is
+        # claimed with a higher token.
+
+    # --- conflicts and crashes ------------------------------------------------------------------
+
+    def _resolve_conflict(self, process: RoomProcess) -> None:
+        """Resolve a conflict between two instances of the same room. A conflict arises when another
+        instance takes ownership of the room or writes to its record.
+        """
+        if process.floor >= process.token.number:
+            self.runner.fence(process, Token(process.floor))
+        if self.homes.home(process.name) in (self._out.name, None):
+            self.claims.start(process.name, "merged")
+        else:
+            self.handoffs.enqueue(process)
+        self._schedule_tick()
+
+    def _fence_and_resolve(self, process: RoomProcess, by: Token) -> None:
+        self.runner.fence(process, by)
+        self._resolve_conflict(process)
+
+    def stalled(self) -> None:
+        """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
+        meantime, so the node verifies that it still owns each checkpointed room.
+        """
+        for process in list(self.running.values()):
+            self._verify_ownership(process)
+        self._schedule_tick()
+
+    def pulse(self) -> None:
+        """Handle the node's periodic report, which is late if the node has been paused."""
+        if self._was_paused():
+            self.stalled()
+        self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
+
+    def _was_paused(self) -> bool:
+        """Return whether the node has just resumed, although no timer has reported the pause yet."""
+        due = self._pulse_due
+        return due is not None and self._out.now - due > self._config.doubt_us
+
+    def _verify_ownership(self, process: RoomProcess) -> None:
+        if process.status == "serving" and process.keep == "checkpoint":
+            process.status, process.since = "starting", self._out.now
+            self.claims.start(process.name, "merged")
+
+    def _on_crash(self, process: RoomProcess, crash_message: str) -> None:
+        name, queue = process.name, tuple(process.queue)
+        process.queue.clear()
+        if process.keep == "heir":
+            self._heirs.store_state(name, process.token, process.state)
+        self.runner.remove(process, "crashed", crash_message)
+        self.handoffs.forget(process)
+        if process.pending is not None:
+            if reason := self._failures.quarantine_reason(name):
+                self._quarantine(process, queue, reason)
+            else:
+                self._restart(process, "crashed", queue)
+            return
+        decision = self._supervisor.exited(name, self._out.now)
+        match decision:
+            case Restart():
+                self._restart(process, "crashed", queue)
+            case Escalate():
+                self._escalate(process, queue, decision)
+            case GiveUp():
+                self._give_up(process, queue, decision)
+
+    def _restart(
+        self,
+        process: RoomProcess,
+        start_reason: Literal["crashed", "escalated"],
+        queue: tuple[QueuedMessage, ...],
+    ) -> None:
+        inherited = self._heirs.take_state(process.name)
+        heir = inherited.state if inherited is not None else None
+        self.claims.start(process.name, start_reason, messages=queue, heir=heir)
+
+    def _escalate(
+        self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
+    ) -> None:
+        """Stop and restart all rooms on this node."""
+        children = list(self.running.values())
+        config = self._config
+        self._out.emit(
+            SupervisorEscalated(
+                1, crashed.name, len(children) + 1, decision.restarts, config.restarts_window_us
+            )
+        )
+        for process in children:
+            if process.keep == "heir":
+                self._heirs.store_state(process.name, process.token, process.state)
+            waiting = tuple(process.queue)
+            process.queue.clear()
+            self.runner.remove(process, "escalated", f"{crashed.name} crashed too often")
+            self.handoffs.forget(process)
+            self._restart(process, "escalated", waiting)
+        self._restart(crashed, "escalated", queue)
+
+    def _give_up(
+        self, process: RoomProcess, queue: tuple[QueuedMessage, ...], decision: GiveUp
+    ) -> None:
+        """Stop restarting a room that keeps crashing. No node starts the room until a client opens
+        it again.
+        """
+        window = self._config.restarts_window_us
+        self._out.emit(SupervisorEscalated(2, process.name, 1, decision.restarts, window))
+        self._quarantine(process, queue, "")
+
+    def _quarantine(
+        self, process: RoomProcess, queue: tuple[QueuedMessage, ...], reason: str
+    ) -> None:
+        self._heirs.forget(process.name)
+        # During a merge, the context already covers versions whose content is not in `safe` yet.
+        blob = process.behaviour.checkpoint(process.safe if process.stored else process.state)
+        record = process.record(blob, failed=True, reason=reason)
+        if process.pending is None:
+            self.runner.store_failed(process.name, record, process.context)
+        else:
+            self.claims.user_rooms.quarantine(process.name, record, process.context)
+        detail = quarantine_message(process.name, reason)
+        for message in queue:
+            self.runner.respond(message.caller, Refusal(409, "given up", detail))
+
+    # --- reporting ------------------------------------------------------------------------------
+
+    def rows(self) -> list[RoomRow]:
+        """Return the status of this node's rooms. The list includes rooms that are running or
+        starting here, and stopped rooms that are assigned to this node.
+        """
+        rows = [process.row() for process in self.running.values()] + self.claims.rows()
+        if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
+            # The rooms can be read, but a change can't reach a write quorum.
+            rows = [replace(r, blocked=r.keep in ("", "checkpoint")) for r in rows]
+        if error := self._jobs.worker_error:
+            rows = [
+                replace(row, error="no worker", detail=error)
+                if isinstance(BEHAVIOURS.get(row.behaviour), WorkerBehaviour)
+                else row
+                for row in rows
+            ]
+        stopped = self._stopped_rows()
+        names = {row.room for row in stopped if row.state != "failed"}
+        return [row for row in rows if row.room not in names] + stopped
+
+    def _stopped_rows(self) -> list[RoomRow]:
+        """Return the status of the rooms that this node should run but can't. Such a room is either
+        quarantined after repeated failures or of an unknown kind.
+        """
+        own_name = self._out.name
+        rows: list[RoomRow] = []
+        for name, known in self.registry:
+            if not known.failed and known.behaviour in BEHAVIOURS:
+                continue
+            if name in self.running or self.homes.of(known.partition) != own_name:
+                continue
+            row = RoomRow(name, known.behaviour, known.token, "starting", 0, 0, 0)
+            if known.failed:
+                rows.append(replace(row, state="failed", error="given up", detail=known.reason))
+            else:
+                detail = unknown_behaviour(own_name, known.behaviour)
+                rows.append(replace(row, error="unknown behaviour", detail=detail))
+        return rows
+
+    def code(self) -> RoomCode:
+        """Return a summary of the room code that this node has loaded, including the rooms that the
+        node cannot run.
+        """
+        digests = (b.digest for b in BEHAVIOURS.values() if isinstance(b, WorkerBehaviour))
+        stopped = self._stopped_rows()
+        quarantined = sorted(row.room for row in stopped if row.state == "failed")
+        unrunnable = [row for row in stopped if row.state != "failed"]
+        return RoomCode(
+            digest=next(digests, ""),
+            kinds=tuple(sorted(BEHAVIOURS)),
+            missing_kinds=tuple(sorted({row.behaviour for row in unrunnable})),
+            unrunnable=tuple(sorted(row.room for row in unrunnable)[:LISTED_ROOMS_MAX]),
+            unrunnable_count=len(unrunnable),
+            quarantined=tuple(quarantined[:LISTED_ROOMS_MAX]),
+            quarantined_count=len(quarantined),
+            worker_error=self._jobs.worker_error,
+        )
+
+    def tally(self) -> RoomCounts:
+        return self.runner.tally(len(self.claims.rows()))
+
+    def describe_pending_handoff(self) -> str:
+        """Describe the room that this node must still hand off before it can leave the cluster.
+        Return an empty string if no rooms run here.
+        """
+        if not self.running:
+            return ""
+        process = next(iter(self.running.values()))
+        more = f" and {len(self.running) - 1} more" if len(self.running) > 1 else ""
+        return (
+            f"{process.to or self.homes.home(process.name) or 'a node'} to take over room "
+            f"{process.name}{more}"
+        )

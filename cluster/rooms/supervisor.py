@@ -1,0 +1,146 @@
+"""Supervision of rooms."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Generic, TypeVar
+
+from msgspec import Struct
+
+from cluster.config import RoomsConfig
+from cluster.values.rooms import (
+    Token,
+)
+
+S = TypeVar("S")
+
+
+class Restart(Struct, frozen=True):
+    """A supervisor's decision to restart only the room that crashed."""
+
+    restarts: int
+    """Number of restarts of all rooms within the time window, including this one."""
+
+
+class Escalate(Struct, frozen=True):
+    """A supervisor's decision to restart all rooms on this node, because individual rooms were
+    restarted too often.
+    """
+
+    restarts: int
+    """Number of restarts of individual rooms that were requested within the time window."""
+
+
+class GiveUp(Struct, frozen=True):
+    """A supervisor's decision to leave the crashed room stopped. The supervisor makes this decision
+    when it has restarted all rooms too often. Other rooms keep running.
+    """
+
+    restarts: int
+    """Number of times within the time window that a restart of all rooms was requested."""
+
+
+SupervisorDecision = Restart | Escalate | GiveUp
+
+
+class Supervisor:
+    """Decides what to do when one of a node's built-in rooms crashes. The supervisor first restarts
+    only that room. If crashes continue, it restarts all rooms, and eventually leaves the room
+    stopped.
+    """
+
+    def __init__(self, config: RoomsConfig) -> None:
+        self._restarts_max = config.restarts_max
+        self._window_us = config.restarts_window_us
+        self._room_restarts: deque[int] = deque()
+        """Times at which a single room was restarted (level 1 of the supervisor)."""
+        self._escalations: deque[int] = deque()
+        """Times at which all rooms were restarted together (level 2 of the supervisor)."""
+        self._crashes: deque[tuple[int, str]] = deque(maxlen=(self._restarts_max + 1) ** 2)
+        """Recent crashes as (time, room), up to the combined limit of both levels. They identify
+        the room that is at fault.
+        """
+
+    def exited(self, room: str, now: int) -> SupervisorDecision:
+        """Return the decision for a crash of `room` at the monotonic time `now`, in microseconds.
+
+        The supervisor gives up on a room only if no other room has recently crashed more often. A
+        room that crashes once while another is in a crash loop is restarted.
+        """
+        self._crashes.append((now, room))
+        if (restarts := self._record_restart(self._room_restarts, now)) <= self._restarts_max:
+            return Restart(restarts)
+        escalations = self._record_restart(self._escalations, now)
+        if escalations <= self._restarts_max:
+            self._room_restarts.clear()
+            return Escalate(restarts)
+        # Level 2 stays at its limit for the rest of its window. A second room in a crash loop is
+        # then stopped at level 1's limit, without three more restarts of all rooms.
+        self._escalations.pop()
+        if self._at_fault(room, now):
+            self._room_restarts.clear()
+            others = [crash for crash in self._crashes if crash[1] != room]
+            self._crashes = deque(others, self._crashes.maxlen)
+            return GiveUp(escalations)
+        self._room_restarts.pop()
+        return Restart(restarts)
+
+    def _record_restart(self, past: deque[int], now: int) -> int:
+        """Record a restart and return the number of restarts within the time window. As in OTP,
+        both ends of the window are inclusive.
+        """
+        while past and now - past[0] > self._window_us:
+            past.popleft()
+        past.append(now)
+        return len(past)
+
+    def _at_fault(self, room: str, now: int) -> bool:
+        crash_counts: dict[str, int] = {}
+        for at, crashed in self._crashes:
+            if now - at <= self._window_us:
+                crash_counts[crashed] = crash_counts.get(crashed, 0) + 1
+        return crash_counts[room] == max(crash_counts.values())
+
+
+class InheritedState(Struct, Generic[S], frozen=True):
+    """The state that a crashed process left to its successor."""
+
+    token: Token
+    """Fencing token of the process that crashed."""
+    state: S
+
+
+class StateHeirs(Generic[S]):
+    """Stores the state of crashed rooms that have `keep="heir"` until they restart.
+
+    This is modelled on the heir of an ETS table (Erlang/OTP, ets(3), `{heir, Pid, HeirData}`). The
+    states survive a restart of all rooms, because the heir isn't a child of their supervisor, but
+    they don't survive the node. The caller must call `forget` for a room that is closed, fails
+    permanently or moves, or the room could later restart with an old state.
+    """
+
+    def __init__(self, config: RoomsConfig) -> None:
+        self._rooms_max = config.rooms_max
+        self._states: dict[str, InheritedState[S]] = {}
+
+    def __len__(self) -> int:
+        return len(self._states)
+
+    def store_state(self, room: str, token: Token, state: S) -> bool:
+        """Keep the state of a crashed room until the room restarts. Return False if there is no
+        space, or if a state with a higher fencing token is already stored.
+        """
+        existing = self._states.get(room)
+        if existing is None and len(self._states) >= self._rooms_max:
+            return False
+        if existing is not None and existing.token > token:
+            return False
+        self._states[room] = InheritedState(token, state)
+        return True
+
+    def take_state(self, room: str) -> InheritedState[S] | None:
+        """Remove and return the stored state of a room, or return None if there is none."""
+        return self._states.pop(room, None)
+
+    def forget(self, room: str) -> None:
+        self._states.pop(room, None)

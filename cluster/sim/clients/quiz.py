@@ -1,0 +1,299 @@
+"""The workload of an interactive simulation."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import Final
+
+from cluster.config import (
+    MS,
+    SECOND,
+)
+from cluster.effects import Response
+from cluster.facts import (
+    RoomCounted,
+    WorkloadCounted,
+)
+from cluster.messages import GetRequest, PutRequest, RoomRequest, RoomResponse
+from cluster.rooms import quiz as short
+from cluster.sim.clients.keys import KeyClients, KeyOperation
+from cluster.sim.simulator import World
+from cluster.values.rooms import Keep
+from cluster.values.versions import Context
+
+READS: Final = 0.2
+REFUSED_PAUSE_US: Final = 20 * MS
+"""Pause before retrying after a rejection. After a timeout, the client retries immediately."""
+CLIENT_TIMEOUT_US: Final = 1_500 * MS
+KEYS_MAX: Final = 1_200
+"""Number of keys in the ledger, which the quiz reuses in rotation."""
+COUNT_US: Final = 250 * MS
+AUDIT_US: Final = 10 * SECOND
+AUDIT_MAX: Final = 200
+"""Number of answers that one audit reads back."""
+ROOM_EVERY_US: Final = 400 * MS
+"""Interval between two messages to each room."""
+
+
+class AnswerEntry:
+    """The clients' record of one key, which is used to check what a read of that key should return."""
+
+    def __init__(self) -> None:
+        self.context: Context = {}
+        self.acknowledged: str | None = None
+        self.possible: set[str] = set()
+        """Values of later writes with an unknown outcome, which a read may also return."""
+        self.busy = False
+
+
+class QuizClients(KeyClients):
+    """Simulated clients that write and read quiz answers while a user watches the simulation."""
+
+    late_counts = False
+
+    def __init__(
+        self,
+        world: World,
+        names: list[str],
+        rooms: int,
+        calm: Callable[[], bool],
+        answers_per_s: float = 40.0,
+    ) -> None:
+        super().__init__(world, names, CLIENT_TIMEOUT_US, kept_max=0)
+        self._every_us = round(SECOND / answers_per_s) if answers_per_s else 0
+        self._world = world
+        self._rooms = rooms
+        self._calm = calm
+        self._rng = world.random.stream("players")
+        self._ledger = [AnswerEntry() for _ in range(KEYS_MAX)]
+        self._turn = 0
+        self.acknowledged = self.maybe = self.failed = 0
+        self._attempts = self._successes = 0
+        self.audited, self._unreadable = 0, -1
+        self._audits = 0
+        self.audits = 0
+        """Number of completed audits."""
+        self.counts = 0
+        """Number of completed room counts."""
+
+    def start(self) -> None:
+        if self._every_us:
+            self._world.after(self._every_us, self._tick)
+        self._world.after(COUNT_US, self._emit_totals)
+        self._world.after(AUDIT_US, self._audit)
+        for number in range(1, self._rooms + 1):
+            self._world.after(number * 50 * MS, lambda n=number: self._open(f"room-{n}", n))
+
+    # --- answers ---------------------------------------------------------------------------------
+
+    def _tick(self) -> None:
+        self._world.after(self._every_us, self._tick)
+        self.turn()
+
+    def turn(self) -> None:
+        """Start one random read or write."""
+        self._turn += 1
+        rng = self._rng
+        if rng.random() < READS:
+            self._read(rng.randrange(KEYS_MAX))
+        else:
+            self._write(self._turn % KEYS_MAX)
+
+    def write(self) -> None:
+        """Send one extra write, in addition to the steady workload. The write stores a quiz answer
+        under the next key that isn't already being written.
+        """
+        for _ in range(KEYS_MAX):
+            self._turn += 1
+            if not self._ledger[self._turn % KEYS_MAX].busy:
+                self._write(self._turn % KEYS_MAX)
+                return
+
+    def _write(self, index: int) -> None:
+        entry = self._ledger[index]
+        if entry.busy:
+            return
+        entry.busy = True
+        value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"  # verbatim
+        entry.possible.add(value)
+        op = self.history.begin_operation(index, "write", _key(index), self.now, value=value)
+
+        def on_done(op: KeyOperation) -> None:
+            entry.busy = False
+            self._attempts += 1
+            if op.outcome == "ok":
+                entry.acknowledged, entry.possible = value, set()
+                entry.context = op.after or {}
+                self.acknowledged += 1
+                self._successes += 1
+            elif op.outcome == "failed":
+                entry.possible.discard(value)
+                self.failed += 1
+            else:
+                self.maybe += 1
+
+        request = PutRequest(_key(index).encode(), value.encode(), "text/plain", entry.context)
+        self.attempt(op, request, self._rng, on_done)
+
+    def _read(self, index: int) -> None:
+        def on_done(op: KeyOperation) -> None:
+            self._attempts += 1
+            if op.outcome == "ok":
+                self._successes += 1
+            else:
+                self.failed += 1
+
+        self._look_up(index, on_done)
+
+    def _look_up(self, index: int, then: Callable[[KeyOperation], None]) -> None:
+        op = self.history.begin_operation(index, "read", _key(index), self.now)
+        self.attempt(op, GetRequest(_key(index).encode()), self._rng, then)
+
+    def pause_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
+        """Return how many microseconds to wait before retrying a request. The client waits only if
+        the node rejected the request, and otherwise retries immediately.
+        """
+        return REFUSED_PAUSE_US if operation.refused else 0
+
+    def _emit_totals(self) -> None:
+        self._world.after(COUNT_US, self._emit_totals)
+        self._world.emit(
+            WorkloadCounted(
+                acknowledged=self.acknowledged,
+                maybe=self.maybe,
+                failed=self.failed,
+                unreadable=self._unreadable,
+                audited=self.audited,
+                interval_us=COUNT_US,
+                attempts=self._attempts,
+                successes=self._successes,
+                audits=self.audits,
+            )
+        )
+        self._attempts = self._successes = 0
+
+    # --- the audit -------------------------------------------------------------------------------
+
+    def _audit(self) -> None:
+        self._world.after(AUDIT_US, self._audit)
+        if self._calm():
+            self.audit()
+
+    def audit(self) -> None:
+        """Start a check for lost writes. The check reads back a random sample of the quiz answers
+        that the cluster acknowledged.
+        """
+        indexes = [
+            i for i, e in enumerate(self._ledger) if e.acknowledged is not None and not e.busy
+        ]
+        self._rng.shuffle(indexes)
+        # Vary the sample size, so that consumers of the counts can distinguish successive audits.
+        self._audits += 1
+        chosen = indexes[: AUDIT_MAX + self._audits % 2]
+        remaining = len(chosen)
+        missing = 0
+
+        def on_done(op: KeyOperation) -> None:
+            nonlocal remaining, missing
+            remaining -= 1
+            entry = self._ledger[op.client]
+            acceptable = {entry.acknowledged, *entry.possible}
+            missing += op.outcome == "ok" and not acceptable & set(op.told)
+            if not remaining and self._calm():
+                self.audited, self._unreadable = len(chosen), missing
+                self.audits += 1
+
+        for index in chosen:
+            self._look_up(index, on_done)
+
+    # --- rooms -----------------------------------------------------------------------------------
+
+    def crash(self, room: str) -> None:
+        """Make a room's process crash."""
+        self._send_to_room(RoomRequest(room, "call", b'{"crash": {}}'), lambda _response: None)
+
+    def quiz(self, room: str, keep: Keep, then: Callable[[int], None]) -> None:
+        """Open a quiz room and submit answers to it. `keep` specifies how the room's state is
+        preserved if its node fails.
+
+        `then` is called with the number of acknowledged answers.
+        """
+        requests = short.short_quiz(room, keep)
+        replies: list[bytes] = []
+
+        def on_reply(reply: bytes) -> None:
+            replies.append(reply)
+            if len(replies) < len(requests):
+                self._request_with_retries(requests[len(replies)], on_reply)
+            else:
+                then(sum(map(short.is_answer_counted, replies)))
+
+        self._request_with_retries(requests[0], on_reply)
+
+    def count(self, room: str, keep: Keep, acknowledged: int) -> None:
+        """Query the number of answers in a room, and report it in a `RoomCounted` event. The room
+        must have been opened with `quiz`.
+        """
+
+        def on_reply(reply: bytes) -> None:
+            self._world.emit(RoomCounted(room, keep, acknowledged, short.parse_answer_count(reply)))
+            self.counts += 1
+
+        self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True), on_reply)
+
+    def _request_with_retries(self, request: RoomRequest, then: Callable[[bytes], None]) -> None:
+        """Retry a request until the room replies, and pass the reply to `then`."""
+
+        def on_reply(response: Response | None) -> None:
+            if isinstance(response, RoomResponse):
+                then(response.reply)
+            else:
+                self._world.after(200 * MS, lambda: self._request_with_retries(request, then))
+
+        self._send_to_room(request, on_reply)
+
+    def _open(self, room: str, number: int) -> None:
+        def opened(response: Response | None) -> None:
+            if isinstance(response, RoomResponse):
+                self._world.after(ROOM_EVERY_US, lambda: self._join(room, 1))
+            else:
+                self._world.after(SECOND, lambda: self._open(room, number))
+
+        argument = b'{"title": "Question %d"}' % number
+        self._send_to_room(RoomRequest(room, "open", argument, "quiz"), opened)
+
+    def _join(self, room: str, turn: int) -> None:
+        """Send the next player message to a room. The players first join one by one, and then cheer
+        and request the scores.
+        """
+
+        def on_reply(_response: Response | None) -> None:
+            self._world.after(ROOM_EVERY_US, lambda: self._join(room, turn + 1))
+
+        player = turn % 24 + 1
+        message = b'{"join": {"player": "player %d"}}' % player
+        if turn > 24:
+            message = b'{"scores": {}}'
+        if turn > 24 and turn % 3 == 0:
+            request = RoomRequest(room, "cast", b'{"cheer": {"player": "player %d"}}' % player)
+        else:
+            request = RoomRequest(room, "call", message, again=True)
+        self._send_to_room(request, on_reply)
+
+    def _send_to_room(self, request: RoomRequest, then: Callable[[Response | None], None]) -> None:
+        name = self._rng.choice(self.names)
+        finished = False
+
+        def once(response: Response | None) -> None:
+            nonlocal finished
+            if not finished:
+                finished = True
+                then(response)
+
+        self._world.after(2 * CLIENT_TIMEOUT_US, lambda: once(None))
+        self._world.ask(name, request, once)
+
+
+def _key(index: int) -> str:
+    return f"quiz/answer{index}"

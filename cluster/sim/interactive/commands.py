@@ -1,0 +1,121 @@
+"""The commands of an interactive simulation, and the response to them."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.config import (
+    ArchitectureName,
+    ProfileName,
+)
+from cluster.facts import (
+    Fact,
+)
+from cluster.sim.interactive.manual_requests import (
+    ManualRequest,
+    ReplicaQuery,
+    RequestResult,
+)
+from cluster.sim.options import FaultsName
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
+from cluster.values.versions import Versions
+
+
+class Setup(Struct, frozen=True, tag="setup"):
+    """The parameters of an interactive simulation. Equal parameters produce identical simulations."""
+
+    seed: int
+    nodes: int
+    faults: FaultsName = "calm"
+    lasting_us: int = 0
+    """Duration of the fault schedule, counted from when the cluster has formed."""
+    rooms: int = 8
+    """Number of rooms to open. It applies only to the masterless and single architectures."""
+    architecture: ArchitectureName = "masterless"
+    answers_per_s: float = 40.0
+    """Total operations per second. A value of 0 disables the key workload."""
+    profile: ProfileName | None = None
+    """The nodes' timing profile, or None to choose it by the size of the cluster."""
+
+
+class Play(Struct, frozen=True, tag="play"):
+    """A command that advances the simulation."""
+
+    until: int
+    """Target simulated time in microseconds. A time in the past has no effect."""
+    within_us: int
+    """Approximate limit on real time, after which the command returns even before the target."""
+    thin: int = 1
+    """Sampling interval for traced messages. One in this many is reported, with its send and
+    receive.
+    """
+
+
+class StepOnce(Struct, frozen=True, tag="step"):
+    """A command that advances the simulation by one step. A step either runs until the next event
+    that is reported to the user, or processes one internal event.
+    """
+
+    by: Literal["fact", "event"]
+    within_us: int
+
+
+class ManualFault(Struct, frozen=True, tag="act"):
+    """A command from the user that injects or heals a fault."""
+
+    verb: FaultOrder
+    subject: str = ""
+    """The comma-separated arguments: usually one node, two nodes for `cut`, one side for
+    `partition`, a percentage for `lose`, or a node and milliseconds for `slow`. An amount of 0 ends
+    the fault.
+    """
+
+
+class Rewind(Struct, frozen=True, tag="rewind"):
+    """A command that moves the simulation back to the time `to`. The simulation restarts from the
+    beginning and replays the user's actions up to that time.
+
+    Subsequent `Play` commands advance the replay. Actions after `to` are discarded.
+    """
+
+    to: int
+
+
+WatchOrder = Setup | Play | StepOnce | ManualFault | Rewind | ManualRequest | ReplicaQuery
+
+
+RejectionCode = Literal[
+    "", "other", "rewinding", "unknown-node", "nothing-to-undo", "out-of-range", "invalid-link",
+    "one-sided-partition", "already-running", "not-running", "not-paused", "too-many-nodes",
+    "not-a-number",
+]  # fmt: skip
+"""The reason that a manual fault or a step was rejected. It is empty if there was no rejection."""
+
+
+class WatchAnswer(Struct, frozen=True):
+    """The simulation's response to a command. It includes the current simulated time and the new
+    events.
+    """
+
+    now: int
+    """Current simulated time, in microseconds."""
+    facts: list[Fact] = []
+    said: str = ""
+    """Status message for a manual fault that was applied."""
+    refused: str = ""
+    """Error message for a manual fault or a step that was rejected."""
+    again: bool = False
+    """Whether the simulation has restarted, so that all earlier facts must be discarded."""
+    behind: bool = False
+    """Whether the time limit or the fact limit stopped the simulation before the requested time."""
+    events: int = 0
+    """Number of inputs that the nodes have handled since the start."""
+    rejection: RejectionCode = ""
+    """The code for the text in `refused`."""
+    results: list[RequestResult] = []
+    """The user's reads and writes that have finished since the previous response."""
+    stored: dict[NodeId, Versions] = {}
+    """The result of a `ReplicaQuery`."""

@@ -1,0 +1,218 @@
+"""The faults that a user injects into a running simulation."""
+
+from __future__ import annotations
+
+from typing import Final, cast
+
+from cluster.config import (
+    MS,
+)
+from cluster.effects import Response
+from cluster.inputs import DrainCommand
+from cluster.sim.faults import Episode, EpisodeInjector
+from cluster.sim.interactive.commands import ManualFault, RejectionCode
+from cluster.sim.simulator import World
+from cluster.values.faults import BY_ORDER, DELAY_MS_MAX, LOST_PERCENT_MAX, FaultOrder, LastingFault
+
+FIRST_NUMBER: Final = 1_000_000
+"""First number for manual episodes, which is far above the numbers of scheduled ones."""
+CUTS: Final[frozenset[LastingFault]] = frozenset({"cut", "partition", "isolate"})
+HELD_DOWN: Final[frozenset[LastingFault]] = frozenset({"kill", "wipe", "leave"})
+NEEDS_A_PROCESS: Final[frozenset[FaultOrder]] = frozenset(
+    {"drain", "kill", "leave", "pause", "resume"}
+)
+UNDO_MAX: Final = 100
+NODES_MAX: Final = 1_000
+
+
+class FaultRefusedError(Exception):
+    """A manual fault cannot be applied in the current state."""
+
+    def __init__(self, message: str = "", code: RejectionCode = "other") -> None:
+        super().__init__(message)
+        self.code: RejectionCode = code
+
+
+class ManualFaults:
+    """The faults that a user injects into a simulation, with the same commands as for a real
+    cluster.
+
+    Each fault lasts until its inverse command, and undo heals the latest active fault. Nothing is
+    random, so the same faults at the same times produce the same simulation. Starting, resuming or
+    reconnecting a node also heals any scheduled fault of that kind on the node.
+    """
+
+    def __init__(self, world: World, faults: EpisodeInjector) -> None:
+        self._world = world
+        self._faults = faults
+        self._last_number = FIRST_NUMBER
+        self._undo_stack: list[Episode] = []
+        """The episodes that undo can end, oldest first."""
+
+    def perform(self, act: ManualFault) -> str:
+        """Apply a fault command and return a status message. Raise `FaultRefusedError` if it is
+        invalid.
+        """
+        match act.verb:
+            case "add":
+                return self._add()
+            case "undo":
+                return self._undo()
+            case "heal":
+                return self._heal()
+            case "lose":
+                return self._lose(_parse_number(act.subject))
+            case "slow":
+                name, _, late_ms = act.subject.partition(",")
+                return self._slow(name, _parse_number(late_ms))
+            case verb:
+                names = tuple(act.subject.split(","))
+                for name in names:
+                    if name not in self._world.hosts:
+                        raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
+                if verb in ("cut", "partition"):
+                    return self._split(verb, names)
+                return self._apply_to_node(verb, act.subject)
+
+    def _heal(self) -> str:
+        cuts = [e for e in self._faults.in_force() if e.kind in CUTS]
+        if not cuts:
+            raise FaultRefusedError("no link is cut", "nothing-to-undo")
+        for episode in cuts:
+            self._faults.end(episode.number)
+        return "healed all links"
+
+    def _lose(self, percent: int) -> str:
+        if not 0 <= percent <= LOST_PERCENT_MAX:
+            raise FaultRefusedError(
+                f"packet loss must be between 0 and {LOST_PERCENT_MAX} %", "out-of-range"
+            )
+        lossy = self._end_loss()
+        if not percent:
+            if not lossy:
+                raise FaultRefusedError("no packet loss is being injected", "nothing-to-undo")
+            return "stopped the packet loss"
+        for name in self._faults.expected:
+            self._begin("loss", name, amount=percent * 10)
+        return f"packet loss is now {percent} %"
+
+    def _end_loss(self) -> bool:
+        """Stop the injected packet loss on all nodes, and return whether any was active."""
+        numbers = [e.number for e in self._faults.in_force() if e.kind == "loss"]
+        for number in numbers:
+            self._faults.end(number)
+        return bool(numbers)
+
+    def _slow(self, name: str, late_ms: int) -> str:
+        if name not in self._world.hosts:
+            raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
+        if not 0 <= late_ms <= DELAY_MS_MAX:
+            raise FaultRefusedError(
+                f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
+            )
+        slow = self._end(name, frozenset({"delay"}))
+        if not late_ms:
+            if not slow:
+                raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
+            return f"removed the delay of {name}"
+        self._begin("delay", name, amount=late_ms * MS)
+        return f"packets from {name} are now delayed by {late_ms:,} ms"
+
+    def _split(self, verb: FaultOrder, names: tuple[str, ...]) -> str:
+        if verb == "cut":
+            if len(set(names)) != 2:
+                raise FaultRefusedError(
+                    "specify two different nodes to cut the link between them", "invalid-link"
+                )
+            self._begin("cut", *names, amount=1)
+            return f"cut the link between {names[0]} and {names[1]}"
+        if len(set(names)) >= len(self._faults.expected):
+            raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
+        self._begin("partition", *names)
+        return f"partitioned {' '.join(names)} from the other nodes"
+
+    def _drain(self, name: str) -> str:
+        def on_response(response: Response | None) -> None:
+            """Ignore the response, because the node reports the progress of the drain in separate
+            events.
+            """
+
+        self._world.ask(name, DrainCommand(on=True), on_response)
+        return f"{name} is moving its partitions to other nodes"
+
+    def _apply_to_node(self, verb: FaultOrder, name: str) -> str:
+        host = self._world.host(name)
+        if verb == "start":
+            if host.node is not None:
+                raise FaultRefusedError(f"{name} is already running", "already-running")
+            self._end(name, HELD_DOWN)
+            return f"restarted {name}"
+        if verb == "isolate":
+            if self._end(name, frozenset({"isolate"})):
+                return f"healed the links of {name}"
+            self._begin("isolate", name)
+            return f"cut the links of {name}"
+        if verb == "wipe":
+            self._begin("wipe", name)
+            return f"wiped the disk of {name}"
+        if verb not in NEEDS_A_PROCESS:
+            fault = BY_ORDER[verb]
+            self._begin(cast("LastingFault", fault.kind), name)
+            return f"{name} {fault.done}"
+        if host.node is None:
+            raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
+        if verb == "drain":
+            return self._drain(name)
+        if verb == "kill" or verb == "leave":
+            self._begin(verb, name)
+            return f"killed {name}" if verb == "kill" else f"{name} is leaving the cluster"
+        if self._end(name, frozenset({"pause"})):
+            return f"resumed {name}"
+        if verb == "resume":
+            raise FaultRefusedError(f"{name} is not paused", "not-paused")
+        self._begin("pause", name)
+        return f"paused {name}"
+
+    def _add(self) -> str:
+        number = len(self._world.hosts) + 1
+        if number > NODES_MAX:
+            raise FaultRefusedError(
+                f"a simulation cannot have more than {NODES_MAX:,} nodes", "too-many-nodes"
+            )
+        while f"n{number}" in self._world.hosts:
+            number += 1
+        self._begin("join", f"n{number}")
+        lossy = next((e for e in self._faults.in_force() if e.kind == "loss"), None)
+        if lossy is not None:
+            self._begin("loss", f"n{number}", amount=lossy.amount)
+        return f"added n{number}"
+
+    def _undo(self) -> str:
+        while self._undo_stack:
+            episode = self._undo_stack.pop()
+            if episode.kind == "loss" and self._end_loss():
+                return "undid: loss"
+            if self._faults.end(episode.number):
+                return f"undid: {episode.kind} {episode.subject}"
+        raise FaultRefusedError("nothing to undo", "nothing-to-undo")
+
+    def _begin(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:
+        self._last_number += 1
+        episode = Episode(self._last_number, kind, 0, 0, name, peers, amount)
+        self._undo_stack = [*self._undo_stack, episode][-UNDO_MAX:]
+        self._faults.begin(episode)
+
+    def _end(self, name: str, kinds: frozenset[LastingFault]) -> bool:
+        """Heal a node's active faults of the given kinds, and return whether there were any."""
+        numbers = [
+            e.number for e in self._faults.in_force() if e.subject == name and e.kind in kinds
+        ]
+        for number in numbers:
+            self._faults.end(number)
+        return bool(numbers)
+
+
+def _parse_number(text: str) -> int:
+    if not text.isdecimal():
+        raise FaultRefusedError(f"{text!r} is not a whole number", "not-a-number")
+    return int(text)

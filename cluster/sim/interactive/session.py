@@ -1,0 +1,412 @@
+"""An interactive simulation that the user watches and injects faults into (`masterless sim`).
+
+`WatchSession` handles one command at a time: first `Setup`, then `Play`, `StepOnce`, `ManualFault`
+or `Rewind`. The facts depend only on the setup and on the manual faults with their times, not on
+how the time was divided into commands. A rewind therefore replays from the start instead of storing
+snapshots. Before a manual fault, all events that are due in the same microsecond run first.
+
+In a small cluster, the nodes join through the first node. In a large one, they start with a saved
+member list, as after a power failure, to avoid simulating a thousand joins.
+
+The workload resembles `cluster.lab.quiz_load`: quiz answers are written to plain keys in an open
+loop at a steady rate, a few rooms are active, and totals are emitted four times per second. Keys
+are reused to bound memory. While the cluster is healthy, a periodic audit reads acknowledged
+answers back, and "none lost" refers only to those.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from time import perf_counter_ns
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.config import (
+    DEMO,
+    LAN,
+    MS,
+    PROFILES,
+    SECOND,
+    ArchitectureConfig,
+    ArchitectureName,
+    Config,
+    ObserveConfig,
+    ProfileName,
+    RingConfig,
+)
+from cluster.effects import Response
+from cluster.facts import (
+    Fact,
+    MemberChanged,
+    MessageReceived,
+    MessageSent,
+    ProcessObserved,
+    PulseReported,
+    WatchSampled,
+)
+from cluster.inputs import SnapshotQuery
+from cluster.node import SAVED_STATE, SavedState
+from cluster.sim.clients.quiz import QuizClients
+from cluster.sim.faults import EpisodeInjector, node_names
+from cluster.sim.interactive.commands import (
+    ManualFault,
+    Play,
+    RejectionCode,
+    Rewind,
+    Setup,
+    StepOnce,
+    WatchAnswer,
+    WatchOrder,
+)
+from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
+from cluster.sim.interactive.manual_requests import (
+    ManualRequest,
+    ManualRequests,
+    ReplicaQuery,
+    stored_versions,
+)
+from cluster.sim.options import draw_options
+from cluster.sim.schedules import draw_episodes
+from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
+from cluster.values.faults import LastingFault
+from cluster.values.members import Claim, MemberState, NodeId
+
+# --- commands and manual faults -------------------------------------------------------------------
+
+STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
+"""The rejection message for a fault or a step that is requested while a rewind is in progress."""
+FACTS_MAX: Final = 1_500
+"""Approximate maximum number of facts per response, which keeps the simulation from outrunning the
+dashboard.
+"""
+
+
+WORKLOAD_START_US: Final = 4 * SECOND
+"""Time from the start until the workload begins. Faults begin one second later."""
+JOINING_NODES_MAX: Final = 30
+"""Largest cluster whose nodes join normally instead of starting with a saved member list."""
+LARGE: Final = 100
+"""Cluster size from which nodes use the LAN profile instead of the demo profile."""
+PARTITIONS: Final = ((20, 64), (100, 256), (1_000, 512))
+"""Partition counts by cluster size, as (maximum number of nodes, partitions)."""
+WATCHED_ALL: Final = 40
+"""Largest cluster in which every node's facts are reported."""
+WATCHED: Final = 32
+"""Number of evenly spaced nodes to report in a larger cluster. Processing their views of a thousand
+members several times per second uses about one core.
+"""
+TRACED_PER_S: Final = 300
+"""Approximate total number of traced messages per second across all nodes."""
+HARMLESS: Final[frozenset[LastingFault]] = frozenset({"join", "leave"})
+SLICE_US: Final = (1 * MS, 250 * MS)
+"""Minimum and maximum simulated time between two checks of the real clock."""
+STEP_MAX_US: Final = 2 * SECOND
+"""Maximum simulated time for one step, in case no fact occurs."""
+
+
+class WatchedWorld:
+    def __init__(self, setup: Setup) -> None:
+        self.setup = setup
+        options = draw_options(setup.seed, setup.faults, setup.lasting_us, setup.nodes)
+        options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
+        kind = "majority" if setup.faults == "voters" else setup.architecture
+        self.world = World(setup.seed, config(setup.nodes, kind, setup.profile), options.conditions)
+        self.faults = EpisodeInjector(self.world, draw_episodes(options))
+        self.acts = ManualFaults(self.world, self.faults)
+        self.requests = ManualRequests(self.world)
+        rooms = setup.rooms if kind in ("masterless", "single") else 0
+        self.players = QuizClients(
+            self.world, self.faults.expected, rooms, self.calm, setup.answers_per_s
+        )
+        self.done: list[tuple[int, ManualFault | ManualRequest]] = []
+        """Every action that the user has performed, with its simulated time."""
+        self.facts: list[Fact] = []
+        all_names = node_names(setup.nodes)
+        self.watched = (
+            all_names if setup.nodes <= WATCHED_ALL else sample_evenly(all_names, WATCHED)
+        )
+        self._sampled_nodes = frozenset(self.watched) if setup.nodes > WATCHED_ALL else None
+        """The nodes whose facts are reported, or None for all nodes, including those added later.
+        """
+        self._views: dict[NodeId, str] = {}
+        """The membership digest that each node reported last."""
+        self._thin = 1
+        self._slice_us = SLICE_US[0]
+        self.world.watchers.append(self._on_fact)
+        start_cluster(self.world, self.faults, all_names)
+        if self._sampled_nodes is not None:
+            self.world.after(0, self._emit_sample)
+        self.world.at(START + WORKLOAD_START_US, self.players.start)
+        self.world.at(START + WORKLOAD_START_US + SECOND, self.faults.schedule_episodes)
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def play(self, order: Play) -> bool:
+        """Advance the simulation, and return whether it reached the requested time."""
+        self._thin = max(1, order.thin)
+        world, began = self.world, perf_counter_ns()
+        while world.now < order.until:
+            if len(self.facts) >= FACTS_MAX:
+                return False
+            before = perf_counter_ns()
+            world.run(min(order.until, world.now + self._slice_us))
+            now = perf_counter_ns()
+            self._pace(now - before, order.within_us * 1_000)
+            if now - began >= order.within_us * 1_000:
+                return world.now >= order.until
+        return True
+
+    def _pace(self, took_ns: int, within_ns: int) -> None:
+        """Adjust the size of a simulation step, so that the real clock is checked often enough. The
+        step shrinks if the last one was slow, and grows if it was fast.
+        """
+        least, largest = SLICE_US
+        if took_ns * 8 > within_ns:
+            self._slice_us = max(least, self._slice_us // 2)
+        elif took_ns * 32 < within_ns:
+            self._slice_us = min(largest, self._slice_us * 2)
+
+    def step(self, order: StepOnce) -> None:
+        """Advance the simulation by one step. Depending on `order`, a step either runs until the
+        next event that is reported to the user, or processes one internal event.
+        """
+        self._thin = 1
+        until = perf_counter_ns() + order.within_us * 1_000
+        checks = 0
+
+        def is_done() -> bool:
+            nonlocal checks
+            checks += 1
+            has_progress = len(self.facts) > 0 if order.by == "fact" else checks > 1
+            return has_progress or perf_counter_ns() > until
+
+        self.world.until(is_done, STEP_MAX_US)
+
+    def act(self, act: ManualFault | ManualRequest) -> str:
+        """Inject a fault or send a client request on the user's behalf. Raise `FaultRefusedError`
+        if the action is invalid.
+        """
+        # Run all events that are due now first, so that the result doesn't depend on the steps by
+        # which this time was reached.
+        self.world.run(self.world.now)
+        message = ""
+        if isinstance(act, ManualRequest):
+            self.requests.send(act)
+        else:
+            message = self.acts.perform(act)
+        self.done.append((self.world.now, act))
+        return message
+
+    def take(self) -> list[Fact]:
+        """Return the events that were collected since the last call, and clear the buffer."""
+        facts, self.facts = self.facts, []
+        return facts
+
+    # --- reporting -------------------------------------------------------------------------------
+
+    def calm(self) -> bool:
+        """Return whether the cluster is stable enough to check for lost writes. No fault may be
+        active, and all partition transfers and hinted handoffs must be complete.
+
+        A node that has joined or finished leaving doesn't count as a fault.
+        """
+        nodes = {name: self.world.host(name).node for name in self.faults.expected}
+        episodes = self.faults.in_force()
+        departed = {
+            e.subject for e in episodes if e.kind == "leave" and nodes.get(e.subject) is None
+        }
+        return all(e.kind in HARMLESS for e in episodes) and all(
+            node is not None and not node.transfers.filling and not node.hints.depths()
+            for name, node in nodes.items()
+            if name not in departed
+        )
+
+    def _emit_sample(self) -> None:
+        """Emit a summary of the cluster once per second. The summary contains cluster-wide counts,
+        and lists the sample of nodes whose events are reported.
+        """
+        self.world.after(SECOND, self._emit_sample)
+        running = [host.name for host in self.world.hosts.values() if host.running]
+        views = Counter(self._views[name] for name in running if name in self._views)
+        largest = max(views.values(), default=0)
+        watched = tuple(NodeId(name) for name in self.watched)
+        self.world.emit(WatchSampled(len(running), watched, len(views), largest))
+
+    def _on_fact(self, fact: Fact) -> None:
+        payload = fact.payload
+        if self.requests.claims(fact):
+            self.facts.append(fact)
+            return
+        if self._sampled_nodes is not None and self._should_omit(fact):
+            return
+        if isinstance(payload, MessageSent | MessageReceived):
+            if payload.number % self._thin == 0:
+                self.facts.append(fact)
+            return
+        self.facts.append(fact)
+        if isinstance(payload, ProcessObserved) and payload.state == "running":
+            if self._sampled_nodes is not None and payload.subject not in self._sampled_nodes:
+                return
+            self.world.after(0, lambda: self._request_snapshot(payload.subject))
+
+    def _should_omit(self, fact: Fact) -> bool:
+        """Return whether to leave an event out of the simulation's output. Only a sample of the
+        nodes is reported, so events about other nodes are omitted. Redundant events are omitted
+        too.
+        """
+        payload, sampled_nodes = fact.payload, self._sampled_nodes
+        assert sampled_nodes is not None
+        if isinstance(payload, PulseReported):
+            self._views[fact.node] = payload.view
+        if isinstance(payload, ProcessObserved):
+            # Omit only the initial start of a node that is not sampled.
+            return self.world.now == START and payload.subject not in sampled_nodes
+        if fact.node != FAULT_SOURCE and fact.node not in sampled_nodes:
+            return True
+        match payload:
+            case MessageSent(to=to):
+                return to not in sampled_nodes
+            case MessageReceived(sender=sender):
+                return sender not in sampled_nodes
+            case MemberChanged(via=via):
+                return via == "boot"  # The snapshot that follows contains all members.
+            case _:
+                return False
+
+    def _request_snapshot(self, name: str) -> None:
+        """Request a snapshot from a newly started node, as a dashboard does from a real node."""
+
+        def on_snapshot(response: Response | None) -> None:
+            if isinstance(response, Fact):
+                self.facts.append(response)
+
+        if self.world.host(name).running:
+            self.world.ask(name, SnapshotQuery(), on_snapshot)
+
+
+def sample_evenly(names: Sequence[str], count: int) -> list[str]:
+    """Select `count` names at evenly spaced positions in the list. The first and the last name are
+    always included.
+    """
+    last = len(names) - 1
+    return [names[index * last // (count - 1)] for index in range(count)]
+
+
+def config(
+    nodes: int, kind: ArchitectureName = "masterless", profile_name: ProfileName | None = None
+) -> Config:
+    """Return the node configuration for a simulated cluster of this size."""
+    profile = PROFILES[profile_name] if profile_name else DEMO if nodes < LARGE else LAN
+    partitions = next(count for largest, count in PARTITIONS if nodes <= largest)
+    observe = ObserveConfig(
+        pulse_period_us=250 * MS if nodes <= 20 else SECOND,
+        traced_messages_per_s=max(2, TRACED_PER_S // nodes),
+    )
+    founders = tuple(node_names(nodes)) if kind != "masterless" else ()
+    return replace(
+        profile,
+        ring=RingConfig(partitions=partitions, replicas=3),
+        observe=observe,
+        architecture=ArchitectureConfig(kind=kind, founders=founders),
+    )
+
+
+def start_cluster(world: World, faults: EpisodeInjector, nodes: list[str]) -> None:
+    if len(nodes) > JOINING_NODES_MAX:
+        _seed_member_lists(world, nodes)
+    faults.start_initial_nodes(nodes)
+
+
+def _seed_member_lists(world: World, nodes: list[str]) -> None:
+    """Store the full member list on every node's disk, so that no node has to join."""
+    epoch = START // EPOCH_US + 1
+    hosts = sorted((world.host(name) for name in nodes), key=lambda host: host.name)
+    claims = tuple(Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.window) for h in hosts)
+    members = tuple(claim.name for claim in claims)
+    all_partitions = tuple(range(world.config.ring.partitions))
+    for index, host in enumerate(hosts):
+        memory = SavedState((*claims[:index], *claims[index + 1 :]), members, all_partitions)
+        host.disk.epoch = epoch - 1
+        host.disk.durable.metas[SAVED_STATE] = memory.blob()
+
+
+class WatchSession:
+    """The command handler of an interactive simulation, which runs in a worker process.
+
+    A rewind creates a new simulation that replays the user's actions at their original times. Each
+    command advances the replay by one part, so the dashboard can show progress.
+    """
+
+    def __init__(self, setup: Setup | None = None) -> None:
+        self._world = WatchedWorld(setup) if setup is not None else None
+        """The simulation, or None before the first `Setup`."""
+        self._replay_queue: list[tuple[int, ManualFault | ManualRequest]] = []
+        """The actions that remain to be replayed after a rewind."""
+        self._rewind_target = 0
+        """Target time of the rewind. New actions are rejected until it is reached."""
+        self._restarted = True
+
+    @property
+    def watched(self) -> WatchedWorld:
+        assert self._world is not None, "the first command must be a Setup"
+        return self._world
+
+    def answer(self, order: WatchOrder) -> WatchAnswer:
+        match order:
+            case Setup():
+                self.__init__(order)
+            case Play():
+                return self._play(order)
+            case StepOnce():
+                if self._is_rewinding():
+                    return self._build_response(refused=STILL_REWINDING, code="rewinding")
+                self.watched.step(order)
+            case ManualFault() | ManualRequest():
+                return self._act(order)
+            case ReplicaQuery():
+                return replace(
+                    self._build_response(), stored=stored_versions(self.watched.world, order)
+                )
+            case Rewind(to):
+                done = [(at, act) for at, act in self.watched.done if at <= to]
+                self._world = WatchedWorld(self.watched.setup)
+                self._replay_queue, self._rewind_target, self._restarted = done, to, True
+        return self._build_response()
+
+    def _build_response(
+        self,
+        *,
+        behind: bool = False,
+        message: str = "",
+        refused: str = "",
+        code: RejectionCode = "",
+    ) -> WatchAnswer:
+        restarted, self._restarted = self._restarted, False
+        world = self.watched.world
+        facts = self.watched.take()
+        results = self.watched.requests.take_results()
+        return WatchAnswer(
+            world.now, facts, message, refused, restarted, behind, world.handled, code, results
+        )
+
+    def _play(self, order: Play) -> WatchAnswer:
+        while self._replay_queue and self._replay_queue[0][0] <= order.until:
+            at, act = self._replay_queue[0]
+            if not self.watched.play(Play(at, order.within_us, order.thin)):
+                return self._build_response(behind=True)
+            self._replay_queue.pop(0)
+            self.watched.act(act)
+        return self._build_response(behind=not self.watched.play(order))
+
+    def _is_rewinding(self) -> bool:
+        return bool(self._replay_queue) or self.watched.world.now < self._rewind_target
+
+    def _act(self, act: ManualFault | ManualRequest) -> WatchAnswer:
+        if self._is_rewinding():
+            return self._build_response(refused=STILL_REWINDING, code="rewinding")
+        try:
+            return self._build_response(message=self.watched.act(act))
+        except FaultRefusedError as error:
+            return self._build_response(refused=str(error), code=error.code)

@@ -1,0 +1,321 @@
+"""Invariants for stored data: no acknowledged write is lost, repeated or resurrected."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.history import RunHistory, text_of
+from cluster.analysis.measures import Measures, measure
+from cluster.config import SECOND
+from cluster.effects import DropRecord, Persist, PutRecord
+from cluster.facts import (
+    Fact,
+    RingChanged,
+)
+from cluster.messages import ReadResponse
+from cluster.sim.clients.keys import KeyClients, KeyOperation, values_of
+from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
+from cluster.sim.simulator import Host
+from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
+from cluster.values.versions import Sibling, Versions
+
+
+class DeletionInvariant(Invariant):
+    """Checks that a node deletes a record only when another disk has all its versions.
+
+    The other disk may belong to an owner or to a fallback node. A record that contains only
+    tombstones may be removed. `SurvivalInvariant` checks that no value reappears afterwards, and
+    also covers a drained node that drops all its data on restart.
+    """
+
+    name = "deletions"
+
+    def on_persist(self, host: Host, persist: Persist) -> None:
+        for write in persist.writes:
+            if isinstance(write, DropRecord):
+                self._check_drop(host, write)
+
+    def _check_drop(self, host: Host, drop: DropRecord) -> None:
+        partition, key = drop.partition, drop.key
+        stored = host.disk.load(partition, key)
+        if stored is None:
+            return
+        if all(sibling.value is None for sibling in stored.versions.siblings):
+            return
+        self.checked += 1
+        others = [name for name in self.world.hosts if name != host.name]
+        if any(self._has_versions(name, drop, stored.versions) for name in others):
+            return
+        raise InvariantBrokenError(
+            "deletion",
+            f"{host.name} deleted {text_of(key)} in partition {partition}, but no other "
+            "disk has all its versions",
+            "last-copy-dropped",
+        )
+
+    def _has_versions(self, name: NodeId, drop: DropRecord, versions: Versions) -> bool:
+        """Return whether a node's disk stores the given versions of a key. Also return True if the
+        node has lost data to a fault, because it might have stored them before that.
+        """
+        host = self.world.hosts[name]
+        record = host.disk.record(drop.partition, drop.key)
+        if record is None or not covers(record.versions.context, versions.context):
+            return self.judged.faults.lost_since(name, 0, drop.key)
+        return True
+
+
+Dot = tuple[str, int]
+
+
+class DotInvariant(Invariant):
+    """Checks that two different writes to a key never get the same version identifier. The
+    identifier is a dot, which is a pair of actor and counter.
+
+    Version vectors depend on this. A replica must not reuse a dot after a disk loss, a restart or a
+    rejected write (Riak's kv679).
+    """
+
+    name = "dots"
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self._siblings_by_dot: dict[bytes, dict[Dot, Sibling]] = {}
+
+    def on_persist(self, host: Host, persist: Persist) -> None:
+        for write in persist.writes:
+            if isinstance(write, PutRecord):
+                known = self._siblings_by_dot.setdefault(write.key, {})
+                for sibling in write.record.versions.siblings:
+                    self._check(host, write.key, known, sibling)
+
+    def _check(self, host: Host, key: bytes, known: dict[Dot, Sibling], sibling: Sibling) -> None:
+        self.checked += 1
+        dot = (sibling.actor, sibling.counter)
+        before = known.setdefault(dot, sibling)
+        if before is not sibling and before != sibling:
+            a, b = _describe_sibling(before), _describe_sibling(sibling)
+            raise InvariantBrokenError(
+                "dots",
+                f"{host.name} stored {b} in {text_of(key)} with version {sibling.actor}:{sibling.counter}, but that version already belongs to {a}",
+                "dot-reused",
+            )
+
+
+def _describe_sibling(sibling: Sibling) -> str:
+    return "a tombstone" if sibling.value is None else text_of(sibling.value[:40])
+
+
+class HistoryInvariant(Invariant):
+    """Checks the whole history with `cluster.analysis.history`, which live measurements also use.
+
+    Every acknowledged write of a plain key must still be present, or be superseded by a write or
+    delete that had seen it. Every value that is read must have been written. Stale reads are
+    counted but allowed, because sloppy quorums need not overlap.
+    """
+
+    name = "judged"
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self.excused = 0
+        self.measures: Measures | None = None
+        """The result of the check, or None before it has run."""
+
+    def check_all(self, final: dict[str, Versions]) -> None:
+        log = self.log
+        plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
+        final_values = {key: values_of(versions) for key, versions in final.items()}
+        measures = measure(RunHistory(plain, final=final_values, siblings=True))
+        self.measures = measures
+        self.checked += measures.acknowledged + measures.reads
+        for loss in measures.lost:
+            op = log.operations[loss.write.number]
+            if not self.judged.excused(op):
+                raise InvariantBrokenError(
+                    "judged",
+                    f"acknowledged write {op.number} of {op.key} was lost: none of the "
+                    f"remaining values {list(loss.found)} supersedes it",
+                    "write-lost",
+                )
+            self.excused += 1
+        if measures.nowhere:
+            first = measures.nowhere[0]
+            raise InvariantBrokenError(
+                "judged",
+                f"{first.value!r} was found in {first.key!r}, but {first.why}",
+                "unexplained-value",
+            )
+
+
+class SurvivalInvariant(Invariant):
+    """Checks that acknowledged writes survive, based on the final siblings of each key.
+
+    - Unless W of its replicas were lost, an acknowledged write is either readable or superseded by
+      a write that had seen it. "Seen" is based on the clients' reads and not on the nodes'
+      contexts, because an overly broad context is the bug to detect.
+    - A value that an acknowledged write or delete had seen never reappears.
+    """
+
+    name = "outcomes"
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self.excused = 0
+        """Number of acknowledged writes that were skipped because they lost W replicas."""
+
+    def check_key(self, key: str, versions: Versions, where: str) -> None:
+        changes = self.log.changes.get(key, [])
+        present = {text_of(s.value) for s in versions.siblings if s.value is not None}
+        superseded = _superseded(changes)
+        for op in changes:
+            if op.outcome != "ok":
+                continue
+            self.checked += 1
+            if op.kind == "write" and op.value not in present and op.number not in superseded:
+                self._report_missing(op, where)
+            self._check_no_resurrection(op, versions, where)
+
+    def _report_missing(self, op: KeyOperation, where: str) -> None:
+        lost = self.judged.lost(op)
+        if self.judged.excused(op):
+            self.excused += 1
+            return
+        disks = f"it was persisted by {' '.join(op.proof)}"
+        disks += (
+            f", of which only {' '.join(lost)} lost a disk"
+            if lost
+            else ", none of which lost a disk"
+        )
+        raise InvariantBrokenError(
+            "survival",
+            f"acknowledged write {op.number} of {op.key} is missing at {where}, and no "
+            f"later write superseded it; {disks}",
+            "write-lost",
+        )
+
+    def _check_no_resurrection(self, op: KeyOperation, final: Versions, where: str) -> None:
+        for sibling in final.siblings:
+            if op.context.get(sibling.actor, 0) >= sibling.counter:
+                what = "a tombstone" if sibling.value is None else text_of(sibling.value)
+                verb = "deleted" if op.kind == "delete" else "replaced"
+                raise InvariantBrokenError(
+                    "resurrection",
+                    f"{what} of {op.key} reappeared at {where}, although the acknowledged "
+                    f"write {op.number} had read and {verb} that value",
+                    "value-resurrected",
+                )
+
+
+def _superseded(changes: list[KeyOperation]) -> set[int]:
+    """Return the operation numbers of the writes that might have been overwritten. A write counts
+    if a later write or delete had seen it, either directly or through a chain of other writes.
+    """
+    superseded: set[int] = set()
+    for op in reversed(changes):  # An operation can only have seen earlier ones.
+        if op.possible or op.number in superseded:
+            superseded.update(op.saw)
+    return superseded
+
+
+def _covers_write(change: KeyOperation, write: KeyOperation) -> bool:
+    """Return whether the context of `change` covers the acknowledged attempt of `write`."""
+    return write.after is not None and covers(change.context, write.after)
+
+
+class OnceInvariant(Invariant):
+    """Checks that no attempt of an acknowledged write survives a change that had read its value.
+
+    The attempts of a write can have different dots, so the check compares values, which are unique.
+    It applies to the final reads. It also applies to every read from a replica that has both writes,
+    if the change had read the acknowledged attempt. It needs clients that identify their writes, as
+    the public client does.
+    """
+
+    name = "once"
+    _applies = False
+
+    def attach(self, clients: KeyClients) -> None:
+        super().attach(clients)
+        self._applies = clients.public_client is not None
+
+    def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
+        seen = response.versions.context
+        for write, change in self._replaced(op.key, response.versions):
+            holders = set(write.proof).intersection(response.replicas) - {*self.judged.lost(write)}
+            has_both = bool(holders) and covers(seen, change.after or {})
+            if has_both and write.ended < change.invoked and _covers_write(change, write):
+                self._report(write, change, f"read {op.number}")
+
+    def check_key(self, key: str, versions: Versions, where: str) -> None:
+        for write, change in self._replaced(key, versions):
+            if self.judged.excused(write) or self.judged.excused(change):
+                continue
+            # The receipt of an unacknowledged attempt might have been on a single disk.
+            lost_since = self.judged.faults.lost_since
+            lost_a_disk = any(lost_since(n, write.invoked, key.encode()) for n in self.world.hosts)
+            if _covers_write(change, write) or not lost_a_disk:
+                self._report(write, change, where)
+
+    def _replaced(self, key: str, versions: Versions) -> list[tuple[KeyOperation, KeyOperation]]:
+        """Return the acknowledged writes in `versions` that an acknowledged change had read, each
+        with that change.
+        """
+        if not self._applies or self.log.updates(key):
+            return []
+        self.checked += 1
+        writes = (self.log.writer(key, value) for value in values_of(versions))
+        return [
+            (write, change)
+            for write in writes
+            if write is not None and write.outcome == "ok"
+            for change in self.log.changes[key]
+            if change.outcome == "ok" and write.number in change.saw
+        ]
+
+    def _report(self, write: KeyOperation, change: KeyOperation, where: str) -> None:
+        raise InvariantBrokenError(
+            self.name,
+            f"{where} shows {write.value} in {write.key}, although the acknowledged {change.kind} "
+            f"{change.number} had read that value; write {write.number} took effect twice",
+            "write-repeated",
+        )
+
+
+REPLICATION_GRACE_US: Final = SECOND
+"""Time for the last owner to store a write after it was acknowledged."""
+
+
+class OwnerInvariant(Invariant):
+    """Checks that a new owner doesn't serve a partition before it has the data.
+
+    When a node adopts a new ring, its disk must contain every key in the partitions that it serves
+    whose write was acknowledged at least `REPLICATION_GRACE_US` ago. The check applies only to
+    schedules without failures, because a sloppy quorum can otherwise leave an owner without a
+    write.
+    """
+
+    name = "readable"
+
+    def on_fact(self, fact: Fact) -> None:
+        if type(fact.payload) is not RingChanged or not self.judged.gentle:
+            return
+        host = self.world.hosts[fact.node]
+        node = host.node
+        if node is None:
+            return
+        self.checked += 1
+        for key, writes in self.log.changes.items():
+            raw = key.encode()
+            partition = partition_of(raw, node.placement.ring.partitions)
+            if not node.placement.owns(partition) or partition in node.transfers.filling:
+                continue
+            old = self.world.now - REPLICATION_GRACE_US
+            known = next((op for op in writes if op.outcome == "ok" and op.ended < old), None)
+            if known is not None and host.disk.load(partition, raw) is None:
+                raise InvariantBrokenError(
+                    "readable",
+                    f"{fact.node} serves partition {partition} but lacks {key}, although "
+                    f"write {known.number} was acknowledged",
+                    "owner-lacks-key",
+                )

@@ -1,0 +1,275 @@
+"""Invariants for the nodes' queues, facts and failure detection."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.member_views import OBSERVED_KINDS
+from cluster.analysis.incidents.model import Incident
+from cluster.analysis.node_clocks import to_local_time
+from cluster.config import SECOND
+from cluster.facts import (
+    Fact,
+    MemberChanged,
+    NodeStarted,
+    PulseReported,
+    RingChanged,
+    SuspicionRefuted,
+)
+from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
+from cluster.sim.simulator import FAULT_SOURCE, Host
+from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RingTable
+
+TIMERS_BASE: Final = 64
+"""Allowance for the timers whose number doesn't depend on the cluster size."""
+TIMERS_PER_MEMBER: Final = 8
+
+
+class QueueInvariant(Invariant):
+    """Checks that no queue in a node exceeds its configured limit."""
+
+    name = "bounds"
+
+    def check_periodically(self) -> None:
+        for host in self.world.hosts.values():
+            if host.node is not None:
+                self._check_host(host)
+
+    def _check_host(self, host: Host) -> None:
+        node = host.node
+        assert node is not None
+        self.checked += 1
+        data = self.world.config.data
+        operations = len(node.coordinator.operations.open)
+        _check_range(host, "open operations", operations, data.operations_max)
+        # A delivered batch frees capacity, but it returns if the disk rejects its deletion.
+        hints_max = data.hints_max + data.hint_batch
+        for depth in node.hints.depths():
+            _check_range(host, f"hints for {depth.target}", depth.count, hints_max)
+        members = len(node.members.claims)
+        room_timers = sum(len(process.words) for process in node.rooms.running.values())
+        timers_max = TIMERS_BASE + TIMERS_PER_MEMBER * members + room_timers
+        _check_range(host, "timers", len(host.timers), timers_max)
+        rooms = self.world.config.rooms
+        _check_range(host, "rooms", len(node.rooms.running), rooms.rooms_max)
+        _check_range(host, "rumours", len(node.members.rumours), members)
+        ring = node.placement.ring
+        _check_range(host, "partition transfers", len(node.transfers.filling), ring.partitions)
+
+
+def _check_range(host: Host, what: str, count: int, limit: int) -> None:
+    if count > limit:
+        raise InvariantBrokenError(
+            "bounds",
+            f"{host.name} has {count} {what}, which exceeds the limit of {limit}",
+            "limit-exceeded",
+        )
+
+
+Life = tuple[NodeId, int]
+
+
+class FactInvariant(Invariant):
+    """Checks that the events (facts) that the nodes report are consistent with each other.
+
+    - Boot epochs increase, and facts are numbered without gaps.
+    - A node's incarnation never decreases within a boot, and only that node raises it.
+    - A node's view of a member never moves backwards.
+    - A push/pull exchange never marks a member as dead.
+    - Equal member sets produce equal partition owners.
+    """
+
+    name = "facts"
+    kinds: Final = frozenset(
+        {NodeStarted, MemberChanged, PulseReported, SuspicionRefuted, RingChanged}
+    )
+    """The fact types that are checked beyond their sequence number."""
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self._epochs: dict[NodeId, int] = {}
+        self._seqs: dict[Life, int] = {}
+        self._incarnations: dict[Life, int] = {}
+        self._beliefs: dict[tuple[NodeId, int, NodeId], tuple[int, int, int]] = {}
+        self._rings: dict[tuple[tuple[NodeId, ...], int, int], RingTable] = {}
+
+    def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
+        """Return the incarnation number that a node currently uses for itself. `epoch` identifies
+        one start of the node. Return None if the node has since stopped or restarted.
+        """
+        host = self.world.hosts.get(name)
+        if host is None or host.node is None or host.node.epoch != epoch:
+            return None
+        return host.node.members.own.incarnation
+
+    def on_fact(self, fact: Fact) -> None:
+        if fact.node == FAULT_SOURCE:
+            return
+        self.checked += 1
+        payload = fact.payload
+        if type(payload) not in self.kinds:  # Fast path for most facts.
+            self._check_sequence(fact)
+            return
+        if not isinstance(payload, NodeStarted):
+            self._check_sequence(fact)
+        match payload:
+            case NodeStarted():
+                self._check_start(fact)
+            case MemberChanged():
+                self._check_member_change(fact, payload)
+            case PulseReported():
+                self._check_incarnation(fact, payload.incarnation)
+            case SuspicionRefuted():
+                self._check_incarnation(fact, payload.incarnation)
+            case RingChanged():
+                self._check_ring(fact, payload.ring)
+            case _:
+                pass
+
+    def _check_sequence(self, fact: Fact) -> None:
+        boot = (fact.node, fact.epoch)
+        expected = self._seqs.get(boot, 0) + 1
+        self._seqs[boot] = fact.seq
+        if fact.seq != expected:
+            raise InvariantBrokenError(
+                "facts",
+                f"{fact.node} emitted fact number {fact.seq}, but {expected} was expected",
+                "fact-gap",
+            )
+
+    def _check_start(self, fact: Fact) -> None:
+        before = self._epochs.get(fact.node, 0)
+        self._epochs[fact.node] = fact.epoch
+        self._seqs[fact.node, fact.epoch] = fact.seq
+        if fact.epoch <= before:
+            raise InvariantBrokenError(
+                "epochs",
+                f"{fact.node} started with boot epoch {fact.epoch}, which is not higher "
+                f"than its previous epoch {before}",
+                "epoch-not-rising",
+            )
+
+    def _check_incarnation(self, fact: Fact, incarnation: int) -> None:
+        boot = (fact.node, fact.epoch)
+        before = self._incarnations.get(boot, 0)
+        self._incarnations[boot] = incarnation
+        if incarnation < before:
+            raise InvariantBrokenError(
+                "incarnations",
+                f"the incarnation of {fact.node} decreased from {before} to {incarnation}",
+                "incarnation-fell",
+            )
+
+    def _check_member_change(self, fact: Fact, payload: MemberChanged) -> None:
+        claim = payload.claim
+        if claim.state is MemberState.DEAD and payload.via == "pushpull":
+            raise InvariantBrokenError(
+                "membership",
+                f"{fact.node} marked {claim.name} as dead after a push/pull with {payload.teller}; push/pull data can be stale, so the node should only have become suspect",
+                "death-from-push-pull",
+            )
+        key = (fact.node, fact.epoch, claim.name)
+        before = self._beliefs.get(key)
+        if before is not None and claim.order < before:
+            raise InvariantBrokenError(
+                "membership",
+                f"{fact.node}'s view of {claim.name} moved backwards from {before} to "
+                f"{claim.order} (epoch, incarnation, state)",
+                "belief-went-back",
+            )
+        self._beliefs[key] = claim.order
+        own = self.own_incarnation(claim.name, claim.epoch)
+        if own is not None and claim.incarnation > own:
+            raise InvariantBrokenError(
+                "incarnations",
+                f"another node raised the incarnation of {claim.name}: {fact.node} received {claim.incarnation}, but {claim.name} itself is at {own}",
+                "incarnation-raised-by-peer",
+            )
+
+    def _check_ring(self, fact: Fact, ring: RingTable) -> None:
+        key = (ring.members, ring.partitions, ring.replicas)
+        known = self._rings.setdefault(key, ring)
+        if known.owners != ring.owners or known.digest != ring.digest:
+            raise InvariantBrokenError(
+                "ring",
+                f"{fact.node} computed different partition owners for the same members: "
+                f"{' '.join(ring.members)}",
+                "owners-differ",
+            )
+
+
+class IncidentInvariant(Invariant):
+    """Checks that failures are detected and resolved in time, using the same incident analysis as
+    the dashboard's recovery screen.
+
+    A crash that no other fault overlaps must be detected within its deadline, and every incident
+    must close after healing. Timestamps are converted to simulation time, so clock skew has no
+    effect.
+    """
+
+    name = "incidents"
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self.incident_log = IncidentLog()
+
+    def on_fact(self, fact: Fact) -> None:
+        if type(fact.payload) not in OBSERVED_KINDS:
+            return
+        ahead_us = fact.at - self.world.now
+        self.incident_log = advance(self.incident_log, to_local_time([fact], ahead_us)[0])
+
+    def open(self) -> list[Incident]:
+        return [i for i in self.incident_log.incidents if not i.ended]
+
+    def describe_problem(self) -> str:
+        """Return a description of the first failure from which the cluster has not yet recovered.
+        Return "" if there is none.
+        """
+        for incident in self.open():
+            waits = [f"{s.name} is waiting for {s.waiting_on}" for s in incident.stages if s.open]
+            return (
+                f"the incident of {incident.subject} ({incident.fault or 'unknown cause'}) "
+                f"is still open: {'; '.join(waits) or 'no stage is open'}"
+            )
+        return ""
+
+    def before_heal(self) -> None:
+        """Check that all nodes detected each crash in time. Crashes that overlapped with another
+        fault are skipped.
+        """
+        if not self.judged.only_kills:
+            return
+        bounds = self.judged.bounds
+        for silent, within in (
+            (False, bounds.crash_known_within_us),
+            (True, bounds.silence_known_within_us),
+        ):
+            for at, kill in self.judged.faults.clean_kills(bounds.settled_before_us, within):
+                if bool(kill.amount) == silent:
+                    self.check_detection(kill.subject, at, within)
+
+    def counts(self) -> dict[str, int]:
+        return {"crashes": self.checked, "incidents": len(self.incident_log.incidents)}
+
+    def check_detection(self, subject: str, killed_at: int, within_us: int) -> None:
+        """Check that every live node marked `subject` as dead within `within_us` of its crash."""
+        incidents = [
+            i for i in self.incident_log.incidents if i.subject == subject and i.began == killed_at
+        ]
+        if not incidents:
+            raise InvariantBrokenError(
+                "detection", f"no incident was recorded for the crash of {subject}", "no-incident"
+            )
+        self.checked += 1
+        dead = incidents[-1].stage("dead")
+        elapsed_us = (dead.ended or killed_at + within_us + 1) - killed_at
+        if elapsed_us > within_us:
+            raise InvariantBrokenError(
+                "detection",
+                f"the live nodes took more than {within_us / SECOND:g} s to mark {subject} "
+                "as dead after it crashed",
+                "detection-late",
+            )

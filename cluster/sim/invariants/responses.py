@@ -1,0 +1,152 @@
+"""Invariants for the responses to reads and writes of plain keys."""
+
+from __future__ import annotations
+
+from cluster.analysis.history import text_of
+from cluster.messages import ReadResponse, WriteResponse
+from cluster.sim.clients.keys import KeyOperation
+from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
+from cluster.store.ring import partition_of
+from cluster.values.versions import Sibling, Versions, was_ever_written
+
+
+class AnswerInvariant(Invariant):
+    """Checks that write acknowledgements and read results are valid.
+
+    - An acknowledged write is durable on W disks at the time of the acknowledgement.
+    - A rejected write is never visible.
+    - Every value that is read was written by a client.
+    - Siblings are pairwise concurrent: no sibling's writer had seen another sibling.
+    """
+
+    name = "answers"
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self.found: dict[int, str] = {}
+        """Where each write was first read, by operation number."""
+
+    # --- writes --------------------------------------------------------------------------------
+
+    def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
+        self.checked += 1
+        world = self.world
+        key = op.key.encode()
+        partition = partition_of(key, world.config.ring.partitions)
+        holders = [
+            name
+            for name, host in world.hosts.items()
+            if (record := host.disk.record(partition, key)) is not None
+            and covers(record.versions.context, response.context)
+        ]
+        lost = [n for n in response.replicas if self.judged.faults.lost_since(n, op.invoked, key)]
+        needed = self.judged.write_quorum - len(lost)
+        if len(holders) < needed:
+            holders_text = f"{len(holders)} ({' '.join(holders)})" if holders else "none"
+            raise InvariantBrokenError(
+                "durability",
+                f"write {op.number} of {op.key} was acknowledged by "
+                f"{' '.join(response.replicas)}, but only {holders_text} of the required {needed} "
+                "disks had it",
+                "write-not-durable",
+                copies=len(holders),
+                needed=needed,
+            )
+
+    # --- reads ---------------------------------------------------------------------------------
+
+    def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
+        """Check the values that a read returned."""
+        self.check_key(op.key, response.versions, f"read {op.number}")
+
+    def check_key(self, key: str, versions: Versions, where: str) -> None:
+        """Check that the values returned for a key are valid. Counters and sets are skipped,
+        because `TypedValueInvariant` checks them.
+        """
+        if self.log.updates(key):
+            return
+        self.checked += 1
+        for sibling in versions.siblings:
+            if sibling.value is None:
+                continue
+            op = self.log.writer(key, text_of(sibling.value))
+            if op is None:
+                raise InvariantBrokenError(
+                    "values",
+                    f"{where} shows {text_of(sibling.value)} in {key}, but no client wrote "
+                    "that value",
+                    "unexplained-value",
+                )
+            self.found.setdefault(op.number, where)
+            if op.outcome == "failed":
+                self._check_not_rejected(op)
+            if len(versions.siblings) > 1:
+                self._check_concurrent(key, sibling, op, versions, where)
+
+    def check_all(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
+        """Check that no client read a value from a rejected write. This runs at the end, because a
+        write can be rejected after the read.
+        """
+        for number in self.found:
+            op = self.log.operations[number]
+            if op.outcome == "failed":
+                self._check_not_rejected(op)
+
+    def _check_not_rejected(self, op: KeyOperation) -> None:
+        raise InvariantBrokenError(
+            "outcome",
+            f"write {op.number} of {op.key} was rejected, but {self.found[op.number]} shows "
+            "its value",
+            "rejected-write-visible",
+        )
+
+    def _check_concurrent(
+        self, key: str, sibling: Sibling, op: KeyOperation, versions: Versions, where: str
+    ) -> None:
+        for other in versions.siblings:
+            if other is not sibling and op.context.get(other.actor, 0) >= other.counter:
+                old = "a tombstone" if other.value is None else text_of(other.value)
+                raise InvariantBrokenError(
+                    "siblings",
+                    f"{where} shows {old} as a sibling of write {op.number} of {key}, although that write should have replaced the older value",
+                    "superseded-sibling",
+                )
+
+
+class AbsenceInvariant(Invariant):
+    """Checks that a read doesn't return "not found" for a key that a write quorum of nodes has on
+    disk.
+
+    Normally, only the nodes that own the key count, according to the responding node's hash ring.
+    If the response lists no unreachable nodes, all members count, including those not yet on the
+    ring. In a simulation without failures, a read must not miss any write.
+    """
+
+    name = "absences"
+
+    def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
+        node = self.world.host(op.node).node
+        if was_ever_written(response.versions) or op.tries != 1 or node is None:
+            return
+        self.checked += 1
+        changes = self.log.changes.get(op.key, [])
+        if any(change.kind == "delete" and change.possible for change in changes):
+            return
+        ring = node.placement.ring
+        holders = ring.owners[partition_of(op.key.encode(), ring.partitions)]
+        if not response.out_of_reach:
+            holders = (*ring.members, *node.members.ring_members())
+        for change in changes:
+            if change.outcome != "ok" or change.ended >= op.invoked or self.judged.excused(change):
+                continue
+            durable_owners = [
+                n for n in change.proof if n in holders and n not in self.judged.lost(change)
+            ]
+            if self.judged.gentle or len(durable_owners) >= self.judged.write_quorum:
+                raise InvariantBrokenError(
+                    "absences",
+                    f"{op.node} reported {op.key} as absent to read {op.number}, but "
+                    f"{change.kind} {change.number} had been acknowledged by "
+                    f"{' '.join(change.proof)}",
+                    "false-absence",
+                )

@@ -1,0 +1,218 @@
+"""The invariant for counters and sets."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.messages import ReadResponse
+from cluster.sim.clients.keys import KeyOperation
+from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
+from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown, typed
+from cluster.values.versions import Versions
+
+COUNTER: Final = TYPE_OF[CounterAdd]
+SET: Final = TYPE_OF[SetAdd]
+
+
+class TypedValueInvariant(Invariant):
+    """Checks that counters and sets reflect exactly the updates that were applied.
+
+    - A counter includes every acknowledged increment once, and any subset of those with an unknown
+      outcome.
+    - An acknowledged set element is present, unless a removal may have seen it.
+    - A set contains no element that was never added, or that an acknowledged removal had seen.
+      Elements are never added twice.
+
+    A removal has seen an addition if the context in its acknowledgement covers the addition's
+    context. An unacknowledged removal may have seen anything. An addition that lost W of its
+    replicas counts as having an unknown outcome.
+    """
+
+    name = "exact"
+
+    def __init__(self, judged: InvariantContext) -> None:
+        super().__init__(judged)
+        self._first_read_at: dict[int, str] = {}
+        """Where each set addition was first read, by operation number."""
+        self.excused = 0
+        """Number of times that a check skipped an acknowledged update because it lost W replicas.
+        """
+
+    # --- checks during the workload ------------------------------------------------------------
+
+    def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
+        """Check that the value read from a counter or a set is consistent with the updates that
+        clients sent.
+        """
+        changes = self.log.updates(op.key)
+        if not changes:
+            return
+        self.checked += 1
+        where = f"read {op.number}"
+        if changes[0].kind == "count":
+            total = _counter_value(op.key, response.versions, where)
+            self._check_range(op.key, total, [c for c in changes if c.possible], [], where)
+        else:
+            self._check_elements_were_added(
+                op.key, _set_elements(op.key, response.versions, where), changes, where
+            )
+
+    # --- final checks --------------------------------------------------------------------------
+
+    def check_key(self, key: str, versions: Versions, where: str) -> None:
+        changes = self.log.updates(key)
+        if not changes:
+            return
+        self.checked += 1
+        certain = [op for op in changes if op.outcome == "ok" and not self._is_excused(op)]
+        certain_numbers = {op.number for op in certain}
+        unknown = [op for op in changes if op.possible and op.number not in certain_numbers]
+        if changes[0].kind == "count":
+            self._check_range(key, _counter_value(key, versions, where), unknown, certain, where)
+            return
+        present = _set_elements(key, versions, where)
+        self._check_elements_were_added(key, present, changes, where)
+        for number, seen_at in self._first_read_at.items():
+            self._check_not_rejected(self.log.operations[number], seen_at)
+        self._check_set_membership(present, changes, certain_numbers, where)
+
+    def _is_excused(self, op: KeyOperation) -> bool:
+        excused = self.judged.excused(op)
+        self.excused += excused
+        return excused
+
+    # --- counters ------------------------------------------------------------------------------
+
+    def _check_range(
+        self,
+        key: str,
+        total: int,
+        unknown: list[KeyOperation],
+        certain: list[KeyOperation],
+        where: str,
+    ) -> None:
+        """Check that a counter's total is within the possible range. The total must include all
+        increments in `certain`, and may include any of those in `unknown`.
+        """
+        known = sum(op.amount for op in certain)
+        low = known + sum(min(op.amount, 0) for op in unknown)
+        high = known + sum(max(op.amount, 0) for op in unknown)
+        if not low <= total <= high:
+            raise InvariantBrokenError(
+                "exact",
+                f"{where} shows {total} in the counter {key}, but it must be from {low} to "
+                f"{high}: {len(certain)} acknowledged increments total {known}, and "
+                f"{len(unknown)} more have an unknown outcome",
+                "counter-out-of-range",
+                low=low,
+                high=high,
+            )
+
+    # --- sets ----------------------------------------------------------------------------------
+
+    def _check_elements_were_added(
+        self, key: str, present: frozenset[str], changes: list[KeyOperation], where: str
+    ) -> None:
+        """Check that a set contains only elements that a client added. An addition with an unknown
+        outcome counts too.
+        """
+        adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.elements}
+        for element in sorted(present):
+            op = adder_by_element.get(element)
+            if op is None:
+                raise InvariantBrokenError(
+                    "exact",
+                    f"{where} shows {element} in the set {key}, but no client added it",
+                    "unexplained-element",
+                )
+            self._first_read_at.setdefault(op.number, where)
+            self._check_not_rejected(op, where)
+
+    def _check_not_rejected(self, op: KeyOperation, where: str) -> None:
+        if not op.possible:
+            raise InvariantBrokenError(
+                "exact",
+                f"addition {op.number} to the set {op.key} was rejected, but {where} shows "
+                "its element",
+                "rejected-write-visible",
+            )
+
+    def _check_set_membership(
+        self,
+        present: frozenset[str],
+        changes: list[KeyOperation],
+        certain_numbers: set[int],
+        where: str,
+    ) -> None:
+        removals: dict[str, list[KeyOperation]] = {}
+        for op in changes:
+            if op.kind == "remove" and op.possible:
+                removals.setdefault(op.elements[0], []).append(op)
+        for op in changes:
+            if op.kind != "add":
+                continue
+            for element in op.elements:
+                if element in present:
+                    self._check_not_resurrected(
+                        op, element, removals.get(element, []), certain_numbers, where
+                    )
+                elif op.number in certain_numbers and not any(
+                    # An acknowledgement describes only one attempt of a repeated request.
+                    max(op.unsure, removal.unsure) > 1 or self._may_have_seen(removal, op)
+                    for removal in removals.get(element, [])
+                ):
+                    raise InvariantBrokenError(
+                        "exact",
+                        f"addition {op.number} of {element} to the set {op.key} was acknowledged, but the element is missing at {where}, although no client could have removed it",
+                        "element-lost",
+                    )
+
+    def _check_not_resurrected(
+        self,
+        op: KeyOperation,
+        element: str,
+        removals: list[KeyOperation],
+        certain_numbers: set[int],
+        where: str,
+    ) -> None:
+        for removal in removals:
+            acknowledged = removal.number in certain_numbers and op.after is not None
+            if acknowledged and self._may_have_seen(removal, op):
+                raise InvariantBrokenError(
+                    "exact",
+                    f"{element} reappeared in the set {op.key} at {where}, although the "
+                    f"acknowledged removal {removal.number} should have cancelled addition {op.number}",
+                    "element-resurrected",
+                )
+
+    def _may_have_seen(self, removal: KeyOperation, added: KeyOperation) -> bool:
+        """Return whether a request to remove a set element might have seen the request that added
+        it. If either request was not acknowledged, the answer is always True.
+        """
+        after, before = removal.after, added.after
+        return after is None or before is None or covers(after, before)
+
+
+def _counter_value(key: str, versions: Versions, where: str) -> int:
+    value = _typed_value(key, versions, COUNTER, where)
+    assert value is None or isinstance(value, int)
+    return value or 0
+
+
+def _set_elements(key: str, versions: Versions, where: str) -> frozenset[str]:
+    value = _typed_value(key, versions, SET, where)
+    return frozenset(map(str, value)) if isinstance(value, list) else frozenset()
+
+
+def _typed_value(key: str, versions: Versions, expected_type: str, where: str) -> Shown | None:
+    decoded = typed(versions)
+    if decoded is None and not any(s.value is not None for s in versions.siblings):
+        return None
+    if decoded is None or decoded[0] != expected_type:
+        kind = "conflicting values" if decoded is None else f"a {decoded[0]}"
+        raise InvariantBrokenError(
+            "exact",
+            f"{where} shows {kind} in {key}, which was only ever used as a {expected_type}",
+            "wrong-type",
+        )
+    return decoded[1]
