@@ -1327,17 +1327,7 @@ def _get_payload_decoder() -> msgspec.msgpack.Decoder[Payload]:
 
 
 def _decode_envelope(envelope: _Envelope) -> Fact:
-    payload = read_payload(envelope.payload)
-    return Fact(
-        envelope.node,
-        envelope.epoch,
-        envelope.seq,
-        envelope.at,
-        envelope.hlc,
-        payload,
-        envelope.causes,
-        envelope.basis,
-    )
+    return Fact(**msgspec.structs.asdict(envelope) | {"payload": read_payload(envelope.payload)})
 
 
 def read_facts(data: bytes) -> list[Fact]:

@@ -127,36 +127,24 @@ class Inbox:
         out, members = self.out, self.members
         if packet.cluster != self.config.cluster:
             refusal = self.identity.describe_rejection(packet)
-            self.report.reject(
-                Rejected("foreign", packet.sender or event.source, refusal, "other-cluster")
-            )
+            self._reject_foreign(packet.sender or event.source, refusal, "other-cluster")
             return
         sender, body = packet.sender, packet.body
         if type(body) is PushPull and members.founders.differ(body):
             peer_founders = describe_founders(body.founders or ())
             detail = f"{sender} uses {peer_founders}, but {out.name} uses {describe_founders(members.founders.names)}"
-            self.report.reject(Rejected("foreign", sender, detail, "founders-differ"))
+            self._reject_foreign(sender, detail, "founders-differ")
             self.view_exchange.reject_founders(packet, body, event.source)
             return
         if packet.identity != out.identity and not self.identity.accepts(packet):
-            self.report.reject(
-                Rejected(
-                    "foreign", sender, self.identity.describe_rejection(packet), "other-cluster"
-                )
-            )
+            self._reject_foreign(sender, self.identity.describe_rejection(packet), "other-cluster")
             self.view_exchange.refuse(packet, event.source)
             return
         out.record_received(packet)
         sender_claim = members.claims.get(sender)
         if sender_claim is not None and packet.epoch < sender_claim.epoch:
-            self.report.reject(
-                Rejected(
-                    "foreign",
-                    sender,
-                    f"{sender} sent a packet from an earlier boot",
-                    "earlier-epoch",
-                )
-            )
+            detail = f"{sender} sent a packet from an earlier boot"
+            self._reject_foreign(sender, detail, "earlier-epoch")
             self.view_exchange.notify_superseded(sender_claim, event.source)
             return
         alive = sender_claim is not None and sender_claim.state is ALIVE
@@ -166,7 +154,7 @@ class Inbox:
             and sender_claim.forgotten
             and not _has_new_disk(packet, sender_claim)
         ):
-            self.report.reject(Rejected("foreign", sender, f"{sender} was forgotten", "forgotten"))
+            self._reject_foreign(sender, f"{sender} was forgotten", "forgotten")
             self.view_exchange.notify_forgotten(packet, sender_claim, event.source)
             return
         if sender:
@@ -181,6 +169,9 @@ class Inbox:
         for message in body.messages:
             out.set_causes(())
             MESSAGE_HANDLERS[type(message)](self, event, message)
+
+    def _reject_foreign(self, peer: str, detail: str, code: str) -> None:
+        self.report.reject(Rejected("foreign", peer, detail, code))
 
     def _on_membership_message(self, event: Received, body: _MembershipMessage) -> None:
         sender = event.packet.sender
@@ -249,18 +240,11 @@ class Inbox:
 
     def _validate_replica_request(self, partition: int, key: bytes, sender: NodeId) -> bool:
         """Return whether a replica request is valid, and report it as rejected if it isn't."""
-        data = self.config.data
-        in_range = (
-            0 <= partition < self.config.ring.partitions and 0 < len(key) <= data.key_bytes_max
-        )
-        if not in_range or sender not in self.members.claims:
-            detail = (
-                "invalid partition or key" if not in_range else "the sender is not a known member"
-            )
-            code = "unknown-sender" if in_range else "out-of-range"
-            self.report.reject(Rejected("unknown", sender, detail, code))
-            return False
-        return True
+        config = self.config
+        if 0 <= partition < config.ring.partitions and 0 < len(key) <= config.data.key_bytes_max:
+            return sender in self.members.claims or self._validate_sender(sender)
+        self.report.reject(Rejected("unknown", sender, "invalid partition or key", "out-of-range"))
+        return False
 
     def _acknowledge_write(
         self, sender: NodeId, number: int, refused: str, traced: bool, key: bytes, fence: int = 0

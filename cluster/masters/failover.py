@@ -21,7 +21,6 @@ from cluster.masters.replication import MasterCopy, MasterWrites, copy_page
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
-    Accepted,
     CopyPage,
     CopyRequest,
     GetRequest,
@@ -212,7 +211,7 @@ class Failover:
             case Accept():
                 if sender == self._copy.master and body.term == self._copy.term:
                     self._last_contact_at = self._out.now
-                    self._copy.accept(body, (), _ignore_write_result)
+                    self._copy.accept(body, (), lambda _error: None)
             case CopyRequest():
                 if self._is_master and body.term == self._writes.term:
                     page = copy_page(self._out.config, self._records, body, self._writes.seq)
@@ -220,11 +219,5 @@ class Failover:
                         self._out.send(sender, self._members.address(sender), "stream", page)
             case CopyPage():
                 self._copy.page(body, sender)
-            case HeartbeatAck() | Accepted():
-                pass  # The master doesn't wait for its followers.
             case _:
-                pass  # This architecture has no elections.
-
-
-def _ignore_write_result(_refused: str) -> None:
-    """Ignore the result of a follower's disk write, because the master doesn't wait for it."""
+                pass  # The master doesn't wait for its followers, and there are no elections.

@@ -15,6 +15,7 @@ from cluster.messages import (
 from cluster.outbox import Outbox
 from cluster.store.operations import Operation, Operations
 from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import has_value
 
 
 class ForwardedRequests:
@@ -72,8 +73,7 @@ class ForwardedRequests:
         match body.response:
             case ReadResponse(versions) as response:
                 op.versions, op.done = versions, list(response.replicas)
-                has_value = any(sibling.value is not None for sibling in versions.siblings)
-                self._operations.finish(op, response, "ok" if has_value else "absent")
+                self._operations.finish(op, response, "ok" if has_value(versions) else "absent")
             case WriteResponse() as response:
                 op.done, op.primaries = list(response.replicas), response.primaries
                 outcome: Outcome = "ok" if response.outcome == "ok" else "maybe written"

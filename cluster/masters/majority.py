@@ -80,6 +80,7 @@ from cluster.masters.replication import (
     WriteStamp,
     copy_page,
     restamp_record,
+    scan_partition,
     stamp_of,
 )
 from cluster.membership.membership import Membership
@@ -100,7 +101,7 @@ from cluster.store.operations import Operation, Operations
 from cluster.store.policy import PolicyMessage
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster, VotingState
-from cluster.values.versions import EMPTY, Record, Versions, with_receipts
+from cluster.values.versions import EMPTY, Record, with_receipts
 
 
 class ReadIndex:
@@ -243,7 +244,10 @@ class Recovery:
         Call `outcome` during a later input, because corruption is reported only after the input
         that read it.
         """
-        self._own = [dict(self._read_partition(p)) for p in range(self._out.config.ring.partitions)]
+        config = self._out.config
+        self._own = [
+            scan_partition(config, self._records, p) for p in range(config.ring.partitions)
+        ]
 
     def outcome(self) -> tuple[tuple[PutRecord, ...], int]:
         """Return the result of the recovery as a pair. The first item has the records that this
@@ -273,15 +277,6 @@ class Recovery:
                 elif candidates[0] is not latest:
                     writes.append(PutRecord(partition, key, Record(latest)))
         return tuple(writes), seq
-
-    def _read_partition(self, partition: int) -> list[tuple[bytes, Versions]]:
-        size = self._out.config.architecture.survey_bytes
-        entries: list[tuple[bytes, Versions]] = []
-        rows = self._records.scan(partition, b"", size)
-        while rows:
-            entries += [(key, record.versions) for key, record in rows]
-            rows = self._records.scan(partition, rows[-1][0], size)
-        return entries
 
 
 _STALL_PERIODS = 5

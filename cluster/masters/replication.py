@@ -45,7 +45,15 @@ from cluster.store.ring import partition_of
 from cluster.values.crdt import UpdateRejection, update_versions
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
-from cluster.values.versions import EMPTY, Context, Record, Sibling, Versions, with_receipts
+from cluster.values.versions import (
+    EMPTY,
+    Context,
+    Record,
+    Sibling,
+    Versions,
+    has_value,
+    with_receipts,
+)
 
 
 class WriteStamp(NamedTuple):
@@ -158,6 +166,16 @@ def copy_page(config: Config, records: Records, ask: CopyRequest, seq: int) -> C
     last = not rows or not records.scan(ask.partition, rows[-1][0], 1)
     page = tuple((key, record.versions) for key, record in rows)
     return CopyPage(ask.number, ask.partition, page, last, seq)
+
+
+def scan_partition(config: Config, records: Records, partition: int) -> PartitionCopy:
+    """Return all of this node's records in a partition, in scan order."""
+    copy: PartitionCopy = {}
+    after = b""
+    while rows := records.scan(partition, after, config.architecture.survey_bytes):
+        copy.update((key, record.versions) for key, record in rows)
+        after = rows[-1][0]
+    return copy
 
 
 class CopyReader:
@@ -350,7 +368,8 @@ class MasterCopy:
 
     def _diff_partition(self, partition: int, copy: PartitionCopy) -> Iterator[DiskWrite]:
         current_term = (self.term, self.master)
-        for key, local_versions in self._scan_partition(partition):
+        local_copy = scan_partition(self._out.config, self._records, partition)
+        for key, local_versions in local_copy.items():
             local_stamp = stamp_of(local_versions)
             master_stamp = stamp_of(copy[key]) if key in copy else None
             if master_stamp == local_stamp:
@@ -368,14 +387,6 @@ class MasterCopy:
                     yield DropRecord(partition, key)
         for key, versions in copy.items():
             yield PutRecord(partition, key, Record(versions))
-
-    def _scan_partition(self, partition: int) -> Iterator[tuple[bytes, Versions]]:
-        size = self._out.config.architecture.survey_bytes
-        rows = self._records.scan(partition, b"", size)
-        while rows:
-            for key, record in rows:
-                yield key, record.versions
-            rows = self._records.scan(partition, rows[-1][0], size)
 
     @property
     def copying(self) -> bool:
@@ -488,9 +499,8 @@ class MasterWrites:
     def respond(self, op: Operation, versions: Versions) -> None:
         """Finish a read with the master's value, without querying other replicas."""
         op.done, op.primaries, op.versions = [self._out.name], 1, versions
-        has_value = any(sibling.value is not None for sibling in versions.siblings)
         response = ReadResponse(versions, (self._out.name,), 1)
-        self._operations.finish(op, response, "ok" if has_value else "absent")
+        self._operations.finish(op, response, "ok" if has_value(versions) else "absent")
 
     def write(self, op: Operation, request: WriteRequest) -> None:
         """Assign a sequence number to a client's write, store it and send it to all members."""
@@ -525,7 +535,8 @@ class MasterWrites:
                 return
             if error:
                 op.trouble, self._archive = error, ReceiptArchive()
-                self._discard_write(op.number)
+                if (write := self._writes.pop(op.number, None)) is not None:
+                    self._finish_write(write, committed=False)
                 self.on_refused(error)
             else:
                 self.on_persisted(op.number, own_name)
@@ -536,12 +547,8 @@ class MasterWrites:
         self, op: Operation, request: WriteRequest, current: Versions, stamp: WriteStamp
     ) -> Versions | Refusal | WriteResponse:
         """Return the record to replicate for a write, or the response if there is none."""
-        key, write_id, now, receipts = (
-            request.key,
-            request.write_id,
-            self._out.now,
-            current.receipts,
-        )
+        key, write_id = request.key, request.write_id
+        now, receipts = self._out.now, current.receipts
         if write_id is not None:
             if receipts and (applied := self._archive.find(key, receipts, write_id)):
                 op.earlier_context = _context_of(applied[0], current)
@@ -571,14 +578,14 @@ class MasterWrites:
         if not self._is_committed(write.holders):
             return
         del self._writes[number]
-        self._commit(write)
+        self._finish_write(write, committed=True)
         op = self._operations.open.get(number)
         if op is not None and not op.answered:
             op.done = sorted(write.holders)
             op.primaries = len(op.done)
             context = op.earlier_context or write.versions.context
-            has_value = int(write.versions.siblings[0].value is not None)
-            response = WriteResponse("ok", tuple(op.done), op.primaries, context, has_value)
+            siblings = int(has_value(write.versions))
+            response = WriteResponse("ok", tuple(op.done), op.primaries, context, siblings)
             self._operations.finish(op, response, "ok")
 
     def on_persisted_through(self, holder: NodeId, seq: int) -> None:
@@ -587,20 +594,11 @@ class MasterWrites:
             if write.seq <= seq and holder not in write.holders:
                 self.on_persisted(number, holder)
 
-    def _discard_write(self, number: int) -> None:
-        """Discard a pending write that failed on this node's disk."""
-        write = self._writes.pop(number, None)
-        if write is not None:
-            pending = self._keys[write.key]
-            pending.count -= 1
-            if not pending.count:
-                del self._keys[write.key]
-
-    def _commit(self, write: _PendingWrite) -> None:
-        """Make a committed write visible to reads."""
+    def _finish_write(self, write: _PendingWrite, *, committed: bool) -> None:
+        """Stop tracking a write. If it was committed, make it visible to reads."""
         pending = self._keys[write.key]
         pending.count -= 1
-        if write.seq > pending.seq:
+        if committed and write.seq > pending.seq:
             pending.seq, pending.last = write.seq, write.versions
         if not pending.count:
             del self._keys[write.key]

@@ -406,8 +406,7 @@ class AntiEntropy:
 
     def peer_lost(self, name: NodeId) -> None:
         if self._round is not None and self._round.peer == name:
-            self._end_round(responded=False)
-            self._schedule_tick()
+            self._abort_round(self._round)
 
     def peer_alive(self, name: NodeId) -> None:
         """Schedule an early round with a member that has joined or returned.
@@ -512,8 +511,7 @@ class AntiEntropy:
                 continue
             local_leaves = self._trees.leaves(partition)
             if len(local_leaves) != len(remote_leaves):
-                self._end_round(responded=False)
-                self._schedule_tick()
+                self._abort_round(round_)
                 return
             differing_leaves = [
                 i
@@ -594,11 +592,7 @@ class AntiEntropy:
         push: dict[bytes, Versions] = {}
         for key, remote_versions in answer.records:
             local_versions = round_.rows.get(key)
-            merged = (
-                remote_versions
-                if local_versions is None
-                else merge(local_versions, remote_versions)
-            )
+            merged = merge(local_versions, remote_versions) if local_versions else remote_versions
             if merged != local_versions and partition not in round_.misplaced:
                 self._replica.write(partition, key, remote_versions)
                 round_.repaired += 1

@@ -225,7 +225,7 @@ class Operations:
         self.latencies = Latencies()
         self._requested_traces: deque[int] = deque(maxlen=REQUESTED_TRACES_PER_S)
         """The start times of the latest operations that were traced on request."""
-        self.on_suboperation: Callable[[Operation, ClientResponse, Outcome], None] = _ignore_result
+        self.on_suboperation: Callable[[Operation, ClientResponse, Outcome], None] | None = None
         """Callback that receives the result of a suboperation."""
         self.on_internal: Callable[[int, ClientResponse], None] = lambda _number, _response: None
         """Callback that receives the response to a request from a component of this node."""
@@ -320,7 +320,7 @@ class Operations:
         if op.suboperation:
             if op.on_result is not None:
                 op.on_result(response)
-            else:
+            elif self.on_suboperation is not None:
                 self.on_suboperation(op, response, outcome)
             return
         duration = self._out.now - op.started
@@ -375,7 +375,3 @@ class Operations:
             if op.reply_to.request == request and not op.reply_to.node and not op.reply_to.internal:
                 op.abandoned = True
                 return
-
-
-def _ignore_result(_op: Operation, _response: ClientResponse, _outcome: Outcome) -> None:
-    """Ignore the result of a suboperation. This is the default for `on_suboperation`."""

@@ -270,13 +270,11 @@ class Reads:
 
     def _fail(self, op: Operation) -> None:
         if self._has_quorum(op):
-            self._operations.finish(
-                op, Refusal(503, "no quorum", self._describe_unknown_outcome(op)), "failed"
-            )
-            return
-        detail = f"only {self._count_quorum_responses(op)} of {max(op.w, op.pw)} required replicas responded"
-        if op.met_filling:
-            detail += "; other replicas are still receiving the partition"
+            detail = self._describe_unknown_outcome(op)
+        else:
+            detail = f"only {self._count_quorum_responses(op)} of {max(op.w, op.pw)} required replicas responded"
+            if op.met_filling:
+                detail += "; other replicas are still receiving the partition"
         self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
 
     def _describe_unknown_outcome(self, op: Operation) -> str:

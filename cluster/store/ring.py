@@ -25,7 +25,7 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.config import ArchitectureConfig, RingConfig
-from cluster.values.members import NodeId
+from cluster.values.members import NOBODY, NodeId
 
 
 @dataclass(frozen=True)
@@ -90,8 +90,7 @@ def ring_digest(members: tuple[NodeId, ...], partitions: int, replicas: int) -> 
     """Return eight hexadecimal digits that identify a member set, partition count and replica
     count.
     """
-    text = f"{partitions}/{replicas}/" + ",".join(members)
-    return hashlib.blake2b(text.encode(), digest_size=4).hexdigest()
+    return _digest(str(partitions), members, replicas)
 
 
 def _score(partition: int, member: NodeId) -> int:
@@ -184,7 +183,7 @@ def by_modulo(workers: tuple[NodeId, ...], partitions: int) -> Ring:
 
     This naive scheme moves nearly every partition when the number of workers changes.
     """
-    owners = tuple((workers[_hash(p) % len(workers)],) for p in range(partitions))
+    owners = tuple((workers[_score(p, NOBODY) % len(workers)],) for p in range(partitions))
     return Ring(workers, partitions, 1, _digest("modulo", workers, partitions), owners)
 
 
@@ -194,14 +193,9 @@ def _fully_replicated_ring(holders: tuple[NodeId, ...], partitions: int) -> Ring
     return Ring(holders, partitions, len(holders), digest, (holders,) * partitions)
 
 
-def _digest(kind: str, members: tuple[NodeId, ...], partitions: int) -> str:
-    text = f"{kind}/{partitions}/" + ",".join(members)
+def _digest(prefix: str, members: tuple[NodeId, ...], count: int) -> str:
+    text = f"{prefix}/{count}/" + ",".join(members)
     return hashlib.blake2b(text.encode(), digest_size=4).hexdigest()
-
-
-def _hash(partition: int) -> int:
-    data = partition.to_bytes(4, "big")
-    return int.from_bytes(hashlib.blake2b(data, digest_size=8).digest(), "big")
 
 
 PlanErrorCode = Literal["other", "already-member", "not-member", "no-members"]

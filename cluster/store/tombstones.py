@@ -130,8 +130,7 @@ class ReapedKeys:
         """Return the version vector that a deleted key had when its tombstone was removed. Return
         an empty vector if the key has no entry.
         """
-        entry = self._entries.get((partition, key)) if self._entries else None
-        return entry.context if entry is not None else {}
+        return self.remains(partition, key).context
 
     def remains(self, partition: int, key: bytes) -> Versions:
         """Return a deleted key's context and receipts, or `EMPTY` if the key has no entry."""

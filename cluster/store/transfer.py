@@ -45,6 +45,7 @@ from cluster.store.ring import Ring
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import TransferRow, TransferState
 from cluster.values.versions import Record
+from cluster.values.versions import size as size_of
 
 DISK_REPLACEMENT_WINDOW_MS: Final = 3_600_000
 """Disks that were created within this many milliseconds of each other might replace disks that were
@@ -397,20 +398,9 @@ class TransferSource:
             # Most partitions fit in one page, which needs no second scan to detect the end.
             if rows and (fetch.after or len(rows) < total):
                 last = not self._records.scan(partition, rows[-1][0], 1)
-        self._out.send(
-            asker,
-            self._members.address(asker),
-            "stream",
-            FetchPage(
-                fetch.number,
-                partition,
-                tuple((key, record.versions) for key, record in rows),
-                last,
-                is_complete,
-                refused,
-                total,
-            ),
-        )
+        records = tuple((key, record.versions) for key, record in rows)
+        page = FetchPage(fetch.number, partition, records, last, is_complete, refused, total)
+        self._out.send(asker, self._members.address(asker), "stream", page)
 
 
 RETRIES_MAX: Final = 10
@@ -506,9 +496,8 @@ class Transfers:
             for name in transfer.progress.keys() - set(new.members):
                 del transfer.progress[name]
             if transfer.only_drainers:
-                self._remove_transfer(
-                    transfer.partition
-                )  # The draining member will repeat its request.
+                # The draining member will repeat its request.
+                self._remove_transfer(transfer.partition)
         self.refresh()
 
     def refresh(self, *, restored: bool = False) -> None:
@@ -734,7 +723,7 @@ class Transfers:
         old_progress = transfer.current_progress
         size = 0
         for key, versions in page.records:
-            size += len(key) + sum(len(s.value or b"") for s in versions.siblings)
+            size += len(key) + size_of(versions)
             self._replica.write(transfer.partition, key, versions)
         self._throttle.spend(size)
         new_progress = SourceProgress(

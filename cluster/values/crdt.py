@@ -27,7 +27,7 @@ Updating one element rewrites the whole value, whose size is limited by `set_ele
 
 To add a type, add its name to `versions.TypeName`. In this module, add its updates to `Update`, its
 state to `State` and its entry to `TYPES`. A state without a `seen` field also needs a case in
-`_with_seen`. The wire format, the HTTP API and the command line all use these definitions.
+`typed_records._with_seen`. The wire format, the HTTP API and the command line use these definitions.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ from cluster.values.versions import (
     Sibling,
     TypeName,
     Versions,
+    has_value,
     join_contexts,
     put,
 )
@@ -407,12 +408,7 @@ class Lww(Struct, frozen=True, array_like=True):
         return Lww(change.value, max(at, self.at + 1), *dot)
 
     def join(self, other: Lww) -> Lww:
-        other_is_newer = (other.at, other.actor, other.counter) > (
-            self.at,
-            self.actor,
-            self.counter,
-        )
-        return other if other_is_newer else self
+        return max(self, other, key=lambda state: (state.at, state.actor, state.counter))
 
     def shown(self) -> Plain:
         return self.value
@@ -622,8 +618,6 @@ TYPE_OF: Final[dict[type[Update], TypeName]] = {
 """The CRDT type to which each update class applies."""
 
 
-# --- typed values in records ---------------------------------------------------------------------
-
 PREFIX: Final = TYPED_PREFIX
 """Prefix of the content types that are reserved for typed values. Clients can't use them for plain
 values.
@@ -736,7 +730,7 @@ def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
     single value.
     """
     state = state_of(versions)
-    return None if state is None else (_NAMES[type(state)], state.shown())
+    return None if state is None else (type_name(state), state.shown())
 
 
 def plain(state: State) -> Shown:
@@ -771,12 +765,9 @@ def update_versions(
     ID of the writer. If the update can't be applied, return an `UpdateRejection`.
     """
     update_type = TYPE_OF[type(update)]
-    has_live_value = any(sibling.value is not None for sibling in held.siblings)
-    old_state = state_of(held) if has_live_value else TYPES[update_type].empty
-    if old_state is None or _NAMES[type(old_state)] != update_type:
-        current_content = (
-            "conflicting values" if old_state is None else f"a {_NAMES[type(old_state)]}"
-        )
+    old_state = state_of(held) if has_value(held) else TYPES[update_type].empty
+    if old_state is None or type_name(old_state) != update_type:
+        current_content = "conflicting values" if old_state is None else f"a {type_name(old_state)}"
         if old_state is None and len(held.siblings) == 1:
             current_content = "a plain value"
         return UpdateRejection(
