@@ -23,7 +23,6 @@ from cluster.facts import (
     FaultHealed,
     FaultInjected,
     NodeStarted,
-    NodeStopped,
     PersistFailed,
     RecordCorrupted,
     StallNoticed,
@@ -76,11 +75,12 @@ from cluster.messages import (
 from cluster.outbox import Outbox
 from cluster.report import NodeReport, ReportSources
 from cluster.rooms.service import RoomService
-from cluster.store.antientropy import AntiEntropy, MisplacedCopies
+from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
-from cluster.store.drain import Drain, DrainOutcome
+from cluster.store.drain import Departure, Drain
 from cluster.store.hints import Hints
 from cluster.store.merkle import Leaves, Trees
+from cluster.store.misplaced import MisplacedCopies
 from cluster.store.operations import ReplyTo
 from cluster.store.placement import Placement
 from cluster.store.policy import Masterless, Policy
@@ -91,7 +91,7 @@ from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.undecodable import UNDECODABLE
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, Claim, NodeId
 from cluster.values.room_jobs import WorkerReport
 from cluster.values.versions import Record
 
@@ -564,66 +564,6 @@ class Node:
             "room": lambda timer, _late: self.rooms.runner.timer(timer[1], timer[2]),
             "policy": lambda timer, _late: self.policy.timer(timer[1:]),
         }
-
-
-class Departure:
-    """The graceful leave sequence: drain, mark the disk, notify the other members and halt."""
-
-    def __init__(
-        self,
-        out: Outbox,
-        members: Membership,
-        placement: Placement,
-        drain: Drain,
-        tell: Callable[[NodeId], None],
-    ) -> None:
-        self._out = out
-        self._members = members
-        self._placement = placement
-        self._drain = drain
-        self._send_gossip = tell
-        """Callback that immediately sends pending membership updates to one member."""
-        self._waiting: list[RequestId] = []
-
-    def leave(self, request: RequestId, *, drain: bool) -> None:
-        """Start leaving the cluster. The request gets its reply after the departure has been
-        announced.
-        """
-        self._waiting.append(request)
-        if not drain:
-            self._depart(drained=False)
-        elif not self._members.leaving:
-            self._drain.begin(leaving=True)
-            self.notify_members()
-
-    def notify_members(self) -> None:
-        """Send pending membership updates to every live member immediately."""
-        for name in self._members.others(MemberState.SUSPECT):
-            self._send_gossip(name)
-
-    def on_drain_ended(self, how: DrainOutcome) -> None:
-        """Finish leaving the cluster, now that the transfer of this node's data has ended. If the
-        local data is no longer needed, first record that on disk.
-        """
-        if how == "drained" and self._placement.has_quorum_of_members():
-            # The mark must be durable before the announcement, because peers then expect this node
-            # to return without data.
-            mark = PutMeta("left", how.encode())
-            self._out.persist((mark,), lambda refused: self._depart(drained=not refused))
-        else:
-            self._depart(drained=False)
-
-    def _depart(self, *, drained: bool) -> None:
-        self._members.leave(drained=drained)
-        self.notify_members()
-        self._out.set_timer(("left",), self._out.now + self._out.config.membership.leave_linger_us)
-
-    def finish_leaving(self) -> None:
-        """Reply to the pending leave requests and halt the node."""
-        self._out.emit(NodeStopped("left"))
-        for request_id in self._waiting:
-            self._out.reply(request_id, None)
-        self._out.halt("left the cluster", failed=False, kind="left")
 
 
 DISK_EPOCH_KEY = "disk"

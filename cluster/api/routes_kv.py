@@ -62,9 +62,10 @@ from cluster.messages import (
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_satisfied
 from cluster.store.operations import WriteRequest
 from cluster.undecodable import UNDECODABLE
-from cluster.values.crdt import TYPES, Shown, TypeName, Update, decode, plain, type_name, typed
+from cluster.values.crdt import TYPES, Shown, TypeName, Update, plain, type_name
 from cluster.values.members import NodeId
 from cluster.values.rooms import decode_checkpoint
+from cluster.values.typed_records import decode, typed
 from cluster.values.versions import (
     ClientContext,
     Context,

@@ -16,8 +16,9 @@ from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta, Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded
 from cluster.inputs import TimerKey
+from cluster.masters.copying import MasterCopy, copy_page
 from cluster.masters.forwarding import ForwardedRequests
-from cluster.masters.replication import MasterCopy, MasterWrites, copy_page
+from cluster.masters.replication import MasterWrites
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,

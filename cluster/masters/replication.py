@@ -17,20 +17,17 @@ its receipt is marked as repeated.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.config import ArchitectureConfig, Config, DataConfig
-from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
-from cluster.facts import WritesDiscarded
+from cluster.config import DataConfig
+from cluster.effects import PutRecord, Records
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
-    CopyPage,
-    CopyRequest,
     DeleteRequest,
     Heartbeat,
     PutRequest,
@@ -38,13 +35,12 @@ from cluster.messages import (
     Refusal,
     WriteResponse,
 )
-from cluster.outbox import OnDisk, Outbox
+from cluster.outbox import Outbox
 from cluster.store.conditions import check_precondition
 from cluster.store.operations import Operation, Operations, WriteRequest
-from cluster.store.ring import partition_of
-from cluster.values.crdt import UpdateRejection, update_versions
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
+from cluster.values.typed_records import UpdateRejection, update_versions
 from cluster.values.versions import (
     EMPTY,
     Context,
@@ -145,253 +141,6 @@ def apply_write(
                 return Refusal(409, "does not fit", f"not written: {result.why}")
             newest = result.siblings[-1]
             return make_stamped_record(stamp, newest.value, newest.content_type, now)
-
-
-PartitionCopy = dict[bytes, Versions]
-
-
-def belongs_to(config: Config, partition: int, key: bytes) -> bool:
-    """Return whether the key has a valid length and belongs to the partition."""
-    if not 0 < len(key) <= config.data.key_bytes_max:
-        return False
-    return partition_of(key, config.ring.partitions) == partition
-
-
-def copy_page(config: Config, records: Records, ask: CopyRequest, seq: int) -> CopyPage | None:
-    """Return the requested page of this node's records, or None if the partition doesn't exist."""
-    if ask.partition >= config.ring.partitions:
-        return None
-    size = config.architecture.survey_bytes
-    rows = records.scan(ask.partition, ask.after, size)
-    last = not rows or not records.scan(ask.partition, rows[-1][0], 1)
-    page = tuple((key, record.versions) for key, record in rows)
-    return CopyPage(ask.number, ask.partition, page, last, seq)
-
-
-def scan_partition(config: Config, records: Records, partition: int) -> PartitionCopy:
-    """Return all of this node's records in a partition, in scan order."""
-    copy: PartitionCopy = {}
-    after = b""
-    while rows := records.scan(partition, after, config.architecture.survey_bytes):
-        copy.update((key, record.versions) for key, record in rows)
-        after = rows[-1][0]
-    return copy
-
-
-class CopyReader:
-    """A reader that fetches all of another node's records, one page at a time."""
-
-    def __init__(
-        self,
-        out: Outbox,
-        members: Membership,
-        holder: NodeId,
-        term: int,
-        number: int,
-        taken: Callable[[int, PartitionCopy, int], None],
-    ) -> None:
-        self._out = out
-        self._config: ArchitectureConfig = out.config.architecture
-        self._members = members
-        self.holder = holder
-        self.number = number
-        self._term = term
-        self._on_partition = taken
-        """Callback for each complete partition. It receives the partition, its records and the last
-        page's `seq`.
-        """
-        self.partition = 0
-        self._after = b""
-        self._copy: PartitionCopy = {}
-        self._requested_at = 0
-
-    @property
-    def done(self) -> bool:
-        return self.partition >= self._out.config.ring.partitions
-
-    def request_page(self) -> None:
-        self._requested_at = self._out.now
-        if self.holder in self._members.claims:
-            body = CopyRequest(self.number, self._term, self.partition, self._after)
-            self._out.send(self.holder, self._members.address(self.holder), "stream", body)
-
-    def retry_timed_out(self) -> None:
-        """Request the current page again if it has timed out."""
-        if not self.done and self._out.now - self._requested_at >= self._config.survey_timeout_us:
-            self.request_page()
-
-    def page(self, page: CopyPage) -> None:
-        if page.number != self.number or page.partition != self.partition or self.done:
-            return
-        self._copy.update(
-            (key, versions)
-            for key, versions in page.records
-            if belongs_to(self._out.config, page.partition, key) and is_stamped(versions)
-        )
-        if not page.last and page.records:
-            self._after = page.records[-1][0]
-            self.request_page()
-            return
-        copy, self._copy, self._after = self._copy, {}, b""
-        self.partition += 1
-        self._on_partition(page.partition, copy, page.seq)
-        if not self.done:
-            self.request_page()
-
-
-class MasterCopy:
-    """A follower's copy of the master's data.
-
-    A follower copies all data when it misses a write or changes master. Each partition is replaced
-    as a whole. Records that the master lacks are discarded, even if this node acknowledged them as
-    an earlier master. Merging them would hide the data loss that `failover` is meant to
-    demonstrate.
-    """
-
-    def __init__(self, out: Outbox, members: Membership, records: Records, *, alone: bool) -> None:
-        self._out = out
-        self._members = members
-        self._records = records
-        self._number = out.numbers
-        self.master: NodeId = NOBODY
-        self.term = 0
-        self._received_seq = -1
-        """Sequence number up to which all writes were received, or -1 at the start of a full copy.
-        """
-        self.durable = 0
-        """Sequence number up to which all writes are on disk, or 0 while the copy is incomplete."""
-        self._reader: CopyReader | None = None
-        self._settled = True
-        self._discarded = 0
-        self._report_discards = alone
-        """Whether a master acknowledges writes without followers. If so, discarded writes are
-        reported.
-        """
-
-    def follow(self, master: NodeId, term: int) -> None:
-        self.master, self.term = master, term
-        self._copy_all()
-
-    def leave(self) -> None:
-        """Stop following the master."""
-        self.master, self._reader, self._received_seq, self.durable = NOBODY, None, -1, 0
-
-    def copy_again(self) -> None:
-        """Copy all data from the master again, because the local copy may be incomplete."""
-        if self.master:
-            self._copy_all()
-
-    def _copy_all(self) -> None:
-        self._received_seq, self.durable, self._discarded = -1, 0, 0
-        self._number += 1
-        number = self._number
-        self._reader = CopyReader(
-            self._out,
-            self._members,
-            self.master,
-            self.term,
-            number,
-            lambda partition, copy, seq: self._replace_partition(number, partition, copy, seq),
-        )
-        self._reader.request_page()
-
-    def heartbeat(self, seq: int) -> None:
-        """Handle a heartbeat from the master. `seq` is the master's number of writes. If this node
-        has received fewer writes, it copies all data again.
-        """
-        if self._reader is not None:
-            self._reader.retry_timed_out()
-        elif self._received_seq < seq:
-            self._copy_all()
-
-    def accept(self, body: Accept, extra: tuple[DiskWrite, ...], then: OnDisk) -> None:
-        """Store a write that the master has replicated to this node, and then call the callback
-        `then`. `extra` has additional disk writes to store at the same time.
-        """
-        is_valid_key = belongs_to(self._out.config, body.partition, body.key)
-        if not is_valid_key or not is_stamped(body.versions):
-            return  # An invalid write gets no response.
-        existing = self._records.load(body.partition, body.key)
-        writes = extra
-        if existing is None or stamp_of(existing.versions) < stamp_of(body.versions):
-            writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra)
-        elif stamp_of(existing.versions) == stamp_of(body.versions):
-            repeated = with_receipts(existing.versions, body.versions.receipts)
-            writes = (PutRecord(body.partition, body.key, Record(repeated)), *extra)
-        if self._received_seq >= 0 and body.seq > self._received_seq:
-            if body.seq > self._received_seq + 1:
-                self._copy_all()
-            else:
-                self._received_seq = body.seq
-        number, received_seq = self._number, self._received_seq
-
-        def on_stored(error: str) -> None:
-            if not error and number == self._number and self._reader is None:
-                self.durable = max(self.durable, received_seq)
-            elif error and number == self._number:
-                self._copy_all()
-            then(error)
-
-        self._out.persist(writes, on_stored)
-
-    def page(self, page: CopyPage, sender: NodeId) -> None:
-        reader = self._reader
-        if reader is not None and sender == reader.holder:
-            if self._received_seq < 0 and page.number == reader.number:
-                self._received_seq = page.seq  # The master sends all later writes after this page.
-            reader.page(page)
-
-    def _replace_partition(
-        self, number: int, partition: int, copy: PartitionCopy, _seq: int
-    ) -> None:
-        """Replace the local records of a partition with the master's records."""
-        writes = tuple(self._diff_partition(partition, copy))
-        if number != self._number or self._reader is None:
-            return
-        last = self._reader.done
-        if last:
-            self._reader = None
-            if self._discarded and self._report_discards:
-                self._out.emit(WritesDiscarded(self._discarded, self.master))
-            self._discarded = 0
-        received_seq = self._received_seq
-
-        def on_stored(error: str) -> None:
-            if number != self._number:
-                return
-            if error:
-                self._copy_all()
-            elif last:
-                self.durable = max(self.durable, received_seq)
-
-        self._out.persist(writes, on_stored)
-
-    def _diff_partition(self, partition: int, copy: PartitionCopy) -> Iterator[DiskWrite]:
-        current_term = (self.term, self.master)
-        local_copy = scan_partition(self._out.config, self._records, partition)
-        for key, local_versions in local_copy.items():
-            local_stamp = stamp_of(local_versions)
-            master_stamp = stamp_of(copy[key]) if key in copy else None
-            if master_stamp == local_stamp:
-                copy[key] = with_receipts(local_versions, copy[key].receipts)
-                if copy[key] == local_versions:
-                    del copy[key]
-            elif (local_stamp.term, local_stamp.master) == current_term and (
-                master_stamp is None or master_stamp < local_stamp
-            ):
-                copy.pop(key, None)  # The key was written while the copy was in flight.
-            else:
-                lost = master_stamp is None or master_stamp.term < local_stamp.term
-                self._discarded += lost and local_stamp.master == self._out.name
-                if master_stamp is None:
-                    yield DropRecord(partition, key)
-        for key, versions in copy.items():
-            yield PutRecord(partition, key, Record(versions))
-
-    @property
-    def copying(self) -> bool:
-        """Whether a full copy is in progress."""
-        return self._reader is not None
 
 
 def _context_of(receipt: Receipt, current: Versions) -> Context:

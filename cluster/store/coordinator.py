@@ -34,9 +34,10 @@ from cluster.store.reads import Reads
 from cluster.store.replica import Replica
 from cluster.store.ring import partition_of
 from cluster.store.writes import Writes
-from cluster.values.crdt import is_removal, is_reserved_type, needs_read
+from cluster.values.crdt import is_removal, needs_read
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_of
+from cluster.values.typed_records import is_reserved_type
 
 
 class Coordinator:

@@ -24,16 +24,26 @@ from typing import Literal
 from msgspec import Struct, field
 
 from cluster.config import Config
-from cluster.effects import Records
-from cluster.facts import DrainEnded, DrainProgressed
+from cluster.effects import PutMeta, Records
+from cluster.facts import (
+    DrainEnded,
+    DrainProgressed,
+    NodeStopped,
+)
+from cluster.inputs import (
+    RequestId,
+)
 from cluster.membership.membership import Membership
-from cluster.messages import DrainAnswer, DrainAsk
+from cluster.messages import (
+    DrainAnswer,
+    DrainAsk,
+)
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
 from cluster.store.placement import Placement
 from cluster.store.ring import Ring
 from cluster.store.transfer import Transfers
-from cluster.values.members import NodeId
+from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DrainRow
 
 DrainOutcome = Literal["drained", "timeout", "alone", "undone"]
@@ -305,3 +315,63 @@ class Drain:
             self._transfers.fetch_from_draining(sender, ask.owed),
         )
         self._out.send(sender, self._members.address(sender), "stream", answer)
+
+
+class Departure:
+    """The graceful leave sequence: drain, mark the disk, notify the other members and halt."""
+
+    def __init__(
+        self,
+        out: Outbox,
+        members: Membership,
+        placement: Placement,
+        drain: Drain,
+        tell: Callable[[NodeId], None],
+    ) -> None:
+        self._out = out
+        self._members = members
+        self._placement = placement
+        self._drain = drain
+        self._send_gossip = tell
+        """Callback that immediately sends pending membership updates to one member."""
+        self._waiting: list[RequestId] = []
+
+    def leave(self, request: RequestId, *, drain: bool) -> None:
+        """Start leaving the cluster. The request gets its reply after the departure has been
+        announced.
+        """
+        self._waiting.append(request)
+        if not drain:
+            self._depart(drained=False)
+        elif not self._members.leaving:
+            self._drain.begin(leaving=True)
+            self.notify_members()
+
+    def notify_members(self) -> None:
+        """Send pending membership updates to every live member immediately."""
+        for name in self._members.others(MemberState.SUSPECT):
+            self._send_gossip(name)
+
+    def on_drain_ended(self, how: DrainOutcome) -> None:
+        """Finish leaving the cluster, now that the transfer of this node's data has ended. If the
+        local data is no longer needed, first record that on disk.
+        """
+        if how == "drained" and self._placement.has_quorum_of_members():
+            # The mark must be durable before the announcement, because peers then expect this node
+            # to return without data.
+            mark = PutMeta("left", how.encode())
+            self._out.persist((mark,), lambda refused: self._depart(drained=not refused))
+        else:
+            self._depart(drained=False)
+
+    def _depart(self, *, drained: bool) -> None:
+        self._members.leave(drained=drained)
+        self.notify_members()
+        self._out.set_timer(("left",), self._out.now + self._out.config.membership.leave_linger_us)
+
+    def finish_leaving(self) -> None:
+        """Reply to the pending leave requests and halt the node."""
+        self._out.emit(NodeStopped("left"))
+        for request_id in self._waiting:
+            self._out.reply(request_id, None)
+        self._out.halt("left the cluster", failed=False, kind="left")

@@ -32,8 +32,8 @@ from cluster.outbox import Outbox, format_key
 from cluster.store.operations import Operation, Operations
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
-from cluster.values.crdt import is_reserved_type
 from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
+from cluster.values.typed_records import is_reserved_type
 from cluster.values.versions import Versions, has_value, includes, merge, was_ever_written
 
 

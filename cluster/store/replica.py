@@ -17,10 +17,10 @@ from cluster.store.hints import Hints
 from cluster.store.operations import WriteRequest
 from cluster.store.placement import Placement
 from cluster.store.tombstones import ReapedKeys
-from cluster.values.crdt import UpdateRejection, is_reserved_type, update_versions
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
 from cluster.values.rooms import FENCED, NO_TOKEN, Token, fence_text, fencing_token, room_of
+from cluster.values.typed_records import UpdateRejection, is_reserved_type, update_versions
 from cluster.values.versions import (
     EMPTY,
     Record,

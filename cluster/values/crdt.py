@@ -33,25 +33,17 @@ state to `State` and its entry to `TYPES`. A state without a `seen` field also n
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import lru_cache, reduce
 from typing import Annotated, Any, Final, Literal, TypeVar
 
 import msgspec
 from msgspec import Meta, Struct
 
 from cluster.config import DataConfig
-from cluster.undecodable import UNDECODABLE
-from cluster.values.receipts import Receipts
 from cluster.values.versions import (
-    TYPED_PREFIX,
     Actor,
     Context,
-    Sibling,
     TypeName,
-    Versions,
-    has_value,
     join_contexts,
-    put,
 )
 from cluster.values.versions import Counter as VersionsCounter
 
@@ -617,120 +609,11 @@ TYPE_OF: Final[dict[type[Update], TypeName]] = {
 }
 """The CRDT type to which each update class applies."""
 
-
-PREFIX: Final = TYPED_PREFIX
-"""Prefix of the content types that are reserved for typed values. Clients can't use them for plain
-values.
-"""
-
 _NAMES: Final[dict[type[State], TypeName]] = {type(t.empty): name for name, t in TYPES.items()}
-_DECODERS: Final[dict[str, msgspec.msgpack.Decoder[State]]] = {
-    PREFIX + name: msgspec.msgpack.Decoder(type(kind.empty)) for name, kind in TYPES.items()
-}
-_encode: Final = msgspec.msgpack.Encoder().encode
-
-
-UpdateRejectionCode = Literal[
-    "other", "wrong-type", "type-conflict", "wrong-field-type", "value-too-long", "limit-exceeded",
-]  # fmt: skip
-"""Reason code for a rejected update. "type-conflict" means that the siblings have no common type.
-"""
-
-
-class UpdateRejection(Struct, frozen=True):
-    """The reason that an update can't be applied to a key's current value. Nothing was stored."""
-
-    why: str
-    code: UpdateRejectionCode = "other"
 
 
 def type_name(state: State) -> TypeName:
     return _NAMES[type(state)]
-
-
-@lru_cache(maxsize=256)
-def is_reserved_type(content_type: str) -> bool:
-    """Return whether a content type is reserved for typed values. The result is cached, because
-    every write checks it.
-    """
-    return content_type.strip().lower().startswith(PREFIX)
-
-
-def decode(sibling: Sibling) -> State | None:
-    """Decode the CRDT state in a sibling. Return None if the sibling is a plain value or a
-    tombstone.
-    """
-    decoder = _DECODERS.get(sibling.content_type)
-    if decoder is None or sibling.value is None:
-        return None
-    try:
-        return decoder.decode(sibling.value)
-    except UNDECODABLE:
-        return None  # Invalid data from a peer is treated as a plain value.
-
-
-def state_of(versions: Versions) -> State | None:
-    """Merge a key's concurrent values into one CRDT state. Return None unless they all have the
-    same CRDT type.
-
-    Tombstones are ignored, because an update takes precedence over a concurrent delete.
-    """
-    states: list[State] = []
-    for sibling in versions.siblings:
-        if sibling.value is None:
-            continue
-        state = decode(sibling)
-        if state is None:
-            return None
-        states.append(state)
-    if not states or any(type(state) is not type(states[0]) for state in states):
-        return None
-    state = reduce(join, states)
-    if isinstance(state, AddWinsSet) and versions.receipts:
-        return _drop_repeated_additions(state, versions.receipts)
-    return state
-
-
-def _drop_repeated_additions(state: AddWinsSet, receipts: Receipts) -> AddWinsSet:
-    """Remove each addition of an element for which another attempt has already been removed."""
-    attempts: dict[bytes, set[Dot]] = {}
-    for receipt in receipts:
-        attempts.setdefault(receipt.write, set()).add((receipt.actor, receipt.counter))
-    twins = {dot: dots for dots in attempts.values() if len(dots) > 1 for dot in dots}
-    if not twins:
-        return state
-    members = {
-        element: kept
-        for element, dots in state.members.items()
-        if (kept := tuple(dot for dot in dots if dot not in twins or twins[dot].issubset(dots)))
-    }
-    return AddWinsSet(members, state.seen)
-
-
-def _keep_receipted(
-    old: AddWinsSet, new: AddWinsSet, addition: SetAdd, receipts: Receipts
-) -> AddWinsSet:
-    """Restore the dots that an addition has replaced although they have a receipt. Otherwise,
-    `_drop_repeated_additions` would mistake the replacement for a removal.
-    """
-    receipted = {(receipt.actor, receipt.counter) for receipt in receipts}
-    members = dict(new.members)
-    for element in addition.elements:
-        restored = receipted.intersection(old.members.get(element, ()))
-        members[element] = tuple(sorted(restored.union(members[element])))
-    return AddWinsSet(members, new.seen)
-
-
-def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
-    """Return the type name and the JSON-compatible value of a key, or None if the value isn't
-    typed.
-
-    A counter becomes an integer, a set becomes a sorted list, and a map becomes a dictionary. A
-    register becomes the list of its concurrent values, and a last-write-wins register becomes its
-    single value.
-    """
-    state = state_of(versions)
-    return None if state is None else (type_name(state), state.shown())
 
 
 def plain(state: State) -> Shown:
@@ -756,59 +639,3 @@ def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
     )
     change: Any = update
     return join(state, state.delta(change, dot, at))
-
-
-def update_versions(
-    held: Versions, actor: str, update: Update, at: int, limits: DataConfig
-) -> Versions | UpdateRejection:
-    """Apply a CRDT update to a key's stored versions, and return the new versions. `actor` is the
-    ID of the writer. If the update can't be applied, return an `UpdateRejection`.
-    """
-    update_type = TYPE_OF[type(update)]
-    old_state = state_of(held) if has_value(held) else TYPES[update_type].empty
-    if old_state is None or type_name(old_state) != update_type:
-        current_content = "conflicting values" if old_state is None else f"a {type_name(old_state)}"
-        if old_state is None and len(held.siblings) == 1:
-            current_content = "a plain value"
-        return UpdateRejection(
-            f"the key contains {current_content}, not a {update_type}; overwrite it with a put that has "
-            "the context of a read, or use another key",
-            "type-conflict" if old_state is None and len(held.siblings) > 1 else "wrong-type",
-        )
-    field_error = _check_field_type(old_state, update)
-    if field_error:
-        return UpdateRejection(field_error, "wrong-field-type")
-    next_counter = held.context.get(actor, 0) + 1
-    new_state = apply(
-        _with_seen(old_state, SeenDots(held.context)), update, (actor, next_counter), at
-    )
-    if held.receipts and isinstance(update, SetAdd):
-        assert isinstance(old_state, AddWinsSet)
-        assert isinstance(new_state, AddWinsSet)
-        new_state = _keep_receipted(old_state, new_state, update, held.receipts)
-    blob = _encode(new_state)
-    if not isinstance(update, SetRemove | MapRemove):
-        if len(blob) > limits.value_bytes_max:
-            limit_text = f"the limit is {limits.value_bytes_max} bytes"
-            return UpdateRejection(
-                f"the value would have {len(blob)} bytes, but {limit_text}", "value-too-long"
-            )
-        if excess := new_state.excess(limits):
-            return UpdateRejection(excess, "limit-exceeded")
-    return put(held, held.context, actor, blob, PREFIX + update_type, at)
-
-
-def _with_seen(state: State, additional_dots: SeenDots) -> State:
-    if isinstance(state, Lww):
-        return state
-    return msgspec.structs.replace(state, seen=join_seen(state.seen, additional_dots))
-
-
-def _check_field_type(state: State, update: Update) -> str:
-    if not isinstance(state, FieldMap) or not isinstance(update, MapUpdate):
-        return ""
-    update_type = TYPE_OF[type(update.update)]
-    existing_types = state.types_of(update.field)
-    if not existing_types or update_type in existing_types:
-        return ""
-    return f"the field {update.field[:40]!r} is a {existing_types[0]}, not a {update_type}; remove it first"

@@ -20,9 +20,9 @@ from cluster.values.crdt import (
     SetAdd,
     SetRemove,
     Update,
-    update_versions,
 )
 from cluster.values.members import NodeId
+from cluster.values.typed_records import update_versions
 from cluster.values.versions import EMPTY, Versions, merge, put
 from tests.api.fake_node import FakeNode, exchange, http, parse, window
 

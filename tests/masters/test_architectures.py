@@ -16,8 +16,9 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.values.crdt import CounterAdd, typed
+from cluster.values.crdt import CounterAdd
 from cluster.values.members import NodeId
+from cluster.values.typed_records import typed
 from tests.masters.small_cluster import FOUNDERS, Mastered
 
 KINDS: tuple[ArchitectureName, ...] = ("single", "primary", "failover", "majority", "masterless")

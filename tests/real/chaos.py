@@ -16,8 +16,9 @@ from msgspec import Struct
 from cluster.api.client import PeerClient
 from cluster.lab.processes import NodeAddresses
 from cluster.messages import ReadResponse, Refusal
-from cluster.values.crdt import CounterAdd, typed
+from cluster.values.crdt import CounterAdd
 from cluster.values.members import NodeId
+from cluster.values.typed_records import typed
 
 Kind = Literal["kill", "pause", "cut", "partition", "isolate", "wipe"]
 LASTS_S: Final[dict[Kind, tuple[float, float]]] = {

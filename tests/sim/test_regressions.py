@@ -13,8 +13,8 @@ from cluster.outbox import Outbox
 from cluster.sim.options import draw_options
 from cluster.sim.simulator import World
 from cluster.sim.trial import run_trial
+from cluster.store.progress import PartitionTransfer, SourceChoice
 from cluster.store.ring import partition_of
-from cluster.store.transfer import PartitionTransfer, SourceChoice
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, Record, put
 from tests.sim.test_world import agreed, asked, formed

@@ -16,7 +16,6 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from cluster.config import DataConfig
 from cluster.values.crdt import (
-    PREFIX,
     TYPES,
     CounterAdd,
     Dot,
@@ -30,15 +29,13 @@ from cluster.values.crdt import (
     SetRemove,
     State,
     Update,
-    UpdateRejection,
     apply,
     join,
     join_seen,
     plain,
     seen_dots,
-    typed,
-    update_versions,
 )
+from cluster.values.typed_records import PREFIX, UpdateRejection, typed, update_versions
 from cluster.values.versions import EMPTY, TypeName, Versions, merge, put
 from tests.message_data import extract_data
 

@@ -33,8 +33,9 @@ from cluster.messages import (
 )
 from cluster.sim.simulator import NO_SPACE
 from cluster.store.ring import partition_of
-from cluster.values.crdt import CounterAdd, typed
+from cluster.values.crdt import CounterAdd
 from cluster.values.members import MemberState
+from cluster.values.typed_records import typed
 from cluster.values.versions import EMPTY, Context, put
 from tests.message_data import extract_data
 from tests.world import World

@@ -15,9 +15,9 @@ from cluster.values.crdt import (
     SetAdd,
     SetRemove,
     Update,
-    typed,
 )
 from cluster.values.members import MemberState
+from cluster.values.typed_records import typed
 from tests.world import World
 
 KEY = b"list"

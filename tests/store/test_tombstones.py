@@ -24,9 +24,9 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.store.ring import partition_of
-from cluster.values import crdt
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import MemberState, NodeId
+from cluster.values.typed_records import typed
 from cluster.values.versions import Context, Versions
 from tests.message_data import extract_data
 from tests.world import World
@@ -303,7 +303,7 @@ def test_counter_restarts_from_zero_after_its_tombstone_is_reaped(world: World) 
     for at in NAMES:
         assert isinstance(world.call(at, UpdateRequest(key, CounterAdd(1))), WriteResponse)
     world.run(0.2)
-    assert {crdt.typed(found(world, at, key)) for at in NAMES} == {("counter", 5)}
+    assert {typed(found(world, at, key)) for at in NAMES} == {("counter", 5)}
 
 
 def hurt(world: World, rng: Random, fault: str, victim: str) -> None:

@@ -12,16 +12,9 @@ from cluster.sim.simulator import NO_SPACE
 from cluster.store.replica import _TYPED_VALUE_CONFLICT
 from cluster.store.ring import PlanError, build_ring, plan
 from cluster.store.transfer import CANCELLED
-from cluster.values.crdt import (
-    CounterAdd,
-    MapUpdate,
-    RegisterSet,
-    SetAdd,
-    Update,
-    UpdateRejection,
-    update_versions,
-)
+from cluster.values.crdt import CounterAdd, MapUpdate, RegisterSet, SetAdd, Update
 from cluster.values.members import MemberState, NodeId
+from cluster.values.typed_records import UpdateRejection, update_versions
 from cluster.values.versions import EMPTY, Versions, merge
 from tests.world import World
 

@@ -12,7 +12,7 @@ import pytest
 
 from cluster.config import DEMO, RECEIPTS_MAX, REPEAT_RECEIPTS_MAX
 from cluster.values import receipts as receipts_module
-from cluster.values.crdt import SetAdd, SetRemove, typed, update_versions
+from cluster.values.crdt import SetAdd, SetRemove
 from cluster.values.receipts import (
     Receipt,
     ReceiptArchive,
@@ -22,6 +22,7 @@ from cluster.values.receipts import (
     issue_receipt,
     trim_receipts,
 )
+from cluster.values.typed_records import typed, update_versions
 from cluster.values.versions import (
     EMPTY,
     Context,

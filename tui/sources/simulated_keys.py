@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from cluster.api.routes_kv import describe_copy
 from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.interactive.manual_requests import RequestResult
-from cluster.values.crdt import typed
 from cluster.values.members import NodeId
+from cluster.values.typed_records import typed
 from cluster.values.versions import Versions, live_siblings
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, KeyOutcome, display_value

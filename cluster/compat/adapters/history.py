@@ -14,8 +14,8 @@ from cluster.facts import Fact
 from cluster.lab.quiz_load import LoadHistory
 from cluster.sim.clients.keys import values_of
 from cluster.store.ring import fixed_master
-from cluster.values.crdt import typed
 from cluster.values.members import NOBODY, NodeId
+from cluster.values.typed_records import typed
 from cluster.values.versions import Versions
 
 

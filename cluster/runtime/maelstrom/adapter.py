@@ -50,8 +50,9 @@ from cluster.runtime.maelstrom.protocol import (
     decode,
     encode,
 )
-from cluster.values.crdt import CounterAdd, SetAdd, typed
+from cluster.values.crdt import CounterAdd, SetAdd
 from cluster.values.members import NodeId
+from cluster.values.typed_records import typed
 from cluster.values.versions import Versions
 from cluster.wire import MalformedMessageError
 from cluster.wire import decode as decode_packet

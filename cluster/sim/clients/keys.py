@@ -34,8 +34,9 @@ from cluster.messages import (
 )
 from cluster.sim.clients.base import Clients, Nodes, SeededNodes, TriedOperation
 from cluster.sim.options import WorldOptions
-from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, typed
+from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
+from cluster.values.typed_records import typed
 from cluster.values.versions import EMPTY, Context, Versions
 
 # --- key-value clients -----------------------------------------------------------------------------

@@ -7,7 +7,8 @@ from typing import Final
 from cluster.messages import ReadResponse
 from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
-from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown, typed
+from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown
+from cluster.values.typed_records import typed
 from cluster.values.versions import Versions
 
 COUNTER: Final = TYPE_OF[CounterAdd]

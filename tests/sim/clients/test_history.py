@@ -11,7 +11,8 @@ from cluster.config import SECOND, DataConfig
 from cluster.sim.clients.keys import KeyLog, jepsen_history
 from cluster.sim.options import draw_options
 from cluster.sim.trial import Trial
-from cluster.values.crdt import CounterAdd, SetAdd, Update, update_versions
+from cluster.values.crdt import CounterAdd, SetAdd, Update
+from cluster.values.typed_records import update_versions
 from cluster.values.versions import EMPTY, Versions, put
 
 SEED = 11

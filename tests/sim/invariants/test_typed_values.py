@@ -12,8 +12,9 @@ from cluster.messages import ReadResponse
 from cluster.sim.clients.keys import KeyLog, KeyOperation
 from cluster.sim.invariants.base import InvariantBrokenError, ViolationCode
 from cluster.sim.invariants.typed_values import TypedValueInvariant
-from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update, update_versions
+from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update
 from cluster.values.members import NodeId
+from cluster.values.typed_records import update_versions
 from cluster.values.versions import EMPTY, Context, Versions
 from tests.message_data import extract_data
 from tests.sim.invariants.test_invariants import judged

@@ -26,8 +26,9 @@ from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, 
 from cluster.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
 from cluster.sim.cluster import NotReachedError
 from cluster.store.ring import partition_of
-from cluster.values.crdt import LwwSet, SetAdd, typed
+from cluster.values.crdt import LwwSet, SetAdd
 from cluster.values.members import NodeId
+from cluster.values.typed_records import typed
 
 ADDITIONS_PER_CLIENT: Final = 40
 """Number of elements that each client adds, one at a time."""

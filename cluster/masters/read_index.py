@@ -1,0 +1,68 @@
+"""Linearizable reads in the `majority` architecture."""
+
+from __future__ import annotations
+
+from collections import deque
+
+from cluster.store.operations import Operation
+from cluster.values.members import NodeId
+
+
+class ReadIndex:
+    """A queue of reads that wait until the master has confirmed that it is still the master. This
+    makes the reads linearizable.
+
+    Each read waits for a majority to acknowledge a heartbeat that was sent after the read arrived.
+    That proves that no other node was master at that time (Ongaro 2014, 6.4, "ReadIndex").
+    Heartbeats are numbered in *rounds*. A master that loses the acknowledgements of a majority must
+    step down. Leases would avoid the round trip, but would depend on clocks.
+    """
+
+    def __init__(self) -> None:
+        self._needed = 0
+        """Number of other voters that form a majority with this node."""
+        self._acknowledged: dict[NodeId, tuple[int, int]] = {}
+        """The time and round of each other voter's latest heartbeat acknowledgement."""
+        self._reads: deque[tuple[int, Operation]] = deque()
+
+    def begin(self, others: frozenset[NodeId], needed: int, now: int) -> None:
+        """Reset the state for a new term, treating every voter as having just responded."""
+        self._needed = needed - 1
+        self._acknowledged = dict.fromkeys(others, (now, 0))
+
+    def acknowledged(self, voter: NodeId, number: int, now: int) -> None:
+        _, last = self._acknowledged.get(voter, (0, 0))
+        self._acknowledged[voter] = (now, max(last, number))
+
+    def count_responding(self, since: int) -> int:
+        """Return the number of voters that acknowledged a heartbeat since `since`, including this
+        node.
+        """
+        return 1 + sum(at >= since for at, _ in self._acknowledged.values())
+
+    def confirmed_round(self, latest: int) -> int:
+        """Return the number of the latest heartbeat that a majority has acknowledged. `latest` is
+        the number of the last heartbeat sent.
+        """
+        if not self._needed:
+            return latest
+        return sorted(last for _, last in self._acknowledged.values())[-self._needed]
+
+    def wait(self, op: Operation, number: int) -> None:
+        """Queue a read until a majority has acknowledged the heartbeat round `number`."""
+        self._reads.append((number, op))
+
+    def confirmed(self) -> list[Operation]:
+        """Remove and return the queued reads that are ready to be served. A read is ready once a
+        majority has acknowledged the heartbeat that it waits for.
+        """
+        rounds = sorted((last for _, last in self._acknowledged.values()), reverse=True)
+        ready: list[Operation] = []
+        while self._reads and (not self._needed or self._reads[0][0] <= rounds[self._needed - 1]):
+            ready.append(self._reads.popleft()[1])
+        return [op for op in ready if not op.answered]
+
+    def end(self) -> list[Operation]:
+        """Remove and return all pending reads, at the end of this node's term as master."""
+        pending, self._reads = [op for _, op in self._reads if not op.answered], deque()
+        return pending

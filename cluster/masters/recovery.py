@@ -1,0 +1,129 @@
+"""The recovery of a newly elected master in the `majority` architecture."""
+
+from __future__ import annotations
+
+from cluster.effects import PutRecord, Records
+from cluster.masters.copying import CopyReader, PartitionCopy, scan_partition
+from cluster.masters.replication import WriteStamp, restamp_record, stamp_of
+from cluster.membership.membership import Membership
+from cluster.messages import (
+    CopyPage,
+)
+from cluster.outbox import Outbox
+from cluster.values.members import MemberState, NodeId
+from cluster.values.versions import EMPTY, Record, with_receipts
+
+
+class Recovery:
+    """The recovery phase in which a new master reads a majority's data before it serves requests.
+
+    An acknowledged write is on a majority of disks, so every majority includes at least one copy of
+    it. The new master reads the data of the nodes that voted for it, which no longer accept writes
+    from older terms, and takes the latest write of each key.
+
+    If fewer than a majority have that write, it may not have been acknowledged, so the master
+    writes it again in the new term (phase 2 of Paxos, Lamport 2001, section 2.2). The master serves
+    once a majority has all of these writes. Recovery keeps every copy in memory, so its cost grows
+    with the size of the store.
+    """
+
+    def __init__(
+        self,
+        out: Outbox,
+        members: Membership,
+        records: Records,
+        term: int,
+        needed: int,
+        *,
+        own: bool,
+        thorough: bool = False,
+    ) -> None:
+        self._out = out
+        self._members = members
+        self._records = records
+        self._term = term
+        self._needed = needed
+        """Number of copies to read. A write that is in this many copies doesn't need to be
+        rewritten.
+        """
+        self._own_counts = own
+        """Whether this node's own disk counts as a copy. A new disk doesn't, because it lacks
+        earlier writes.
+        """
+        self._thorough = thorough
+        """Whether to wait for every voter that was queried and is still reachable."""
+        self._readers: dict[NodeId, CopyReader] = {}
+        self._copies: dict[NodeId, dict[int, PartitionCopy]] = {}
+        self._own: list[PartitionCopy] = []
+        self.began = out.now
+
+    def read_voter(self, voter: NodeId) -> None:
+        """Start reading a voter's copy of the data."""
+        copy = self._copies.setdefault(voter, {})
+
+        def on_partition(partition: int, rows: PartitionCopy, _seq: int) -> None:
+            copy[partition] = rows
+
+        reader = CopyReader(self._out, self._members, voter, self._term, self._term, on_partition)
+        self._readers[voter] = reader
+        reader.request_page()
+
+    def retry_timed_out(self) -> None:
+        """Request again any page that has timed out."""
+        for reader in self._readers.values():
+            reader.retry_timed_out()
+
+    def page(self, page: CopyPage, sender: NodeId) -> None:
+        reader = self._readers.get(sender)
+        if reader is not None:
+            reader.page(page)
+
+    @property
+    def is_complete(self) -> bool:
+        done = sum(reader.done for reader in self._readers.values())
+        if done + self._own_counts < self._needed:
+            return False
+        return not self._thorough or all(
+            reader.done or name not in self._members.others(MemberState.SUSPECT)
+            for name, reader in self._readers.items()
+        )
+
+    def read_own(self) -> None:
+        """Read this node's copy of the data.
+
+        Call `outcome` during a later input, because corruption is reported only after the input
+        that read it.
+        """
+        config = self._out.config
+        self._own = [
+            scan_partition(config, self._records, p) for p in range(config.ring.partitions)
+        ]
+
+    def outcome(self) -> tuple[tuple[PutRecord, ...], int]:
+        """Return the result of the recovery as a pair. The first item has the records that this
+        node must store. The second is the sequence number of the last record that was written again
+        in the new term.
+        """
+        copies = [self._copies[n] for n, reader in self._readers.items() if reader.done]
+        writes: list[PutRecord] = []
+        seq = 1
+        for partition in range(self._out.config.ring.partitions):
+            local_copy = self._own[partition]
+            peer_copies = [copy.get(partition, {}) for copy in copies]
+            for key in sorted({*local_copy, *(key for copy in peer_copies for key in copy)}):
+                candidates = [
+                    local_copy.get(key, EMPTY),
+                    *(copy.get(key, EMPTY) for copy in peer_copies),
+                ]
+                latest = max(candidates, key=stamp_of)
+                agreed = [v for v in candidates if stamp_of(v) == stamp_of(latest)]
+                for versions in agreed:
+                    if versions.receipts != latest.receipts:  # A repeat changes only receipts.
+                        latest = with_receipts(latest, versions.receipts)
+                if len(agreed) < self._needed:
+                    seq += 1
+                    stamp = WriteStamp(self._term, seq, self._out.name)
+                    writes.append(PutRecord(partition, key, Record(restamp_record(stamp, latest))))
+                elif candidates[0] is not latest:
+                    writes.append(PutRecord(partition, key, Record(latest)))
+        return tuple(writes), seq
