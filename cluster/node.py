@@ -333,7 +333,7 @@ class Node:
                 self.drain.begin(leaving=False)
         if drained or (state is None and (event.seeds or event.joins or self._report.rotted)):
             self._mark_all_incomplete()
-        self.view_exchange.update_seeds(event.seeds, sent=self.identity.alone)
+        self.view_exchange.update_seeds(event.seeds, adopt_identity=self.identity.alone)
         config = self.config.membership
         out.set_timer(("probe",), out.now + config.probe_period_us)
         out.set_timer(("gossip",), out.now + config.gossip_period_us)
@@ -342,7 +342,7 @@ class Node:
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
         self.policy.boot()
         if self._is_newcomer() and not self.identity.alone:
-            self.view_exchange.join(event.seeds, sent=True)
+            self.view_exchange.join(event.seeds, adopt_identity=True)
         self.rooms.boot()
 
     def _load_disk_epoch(self, *, new: bool) -> int:
@@ -358,7 +358,7 @@ class Node:
 
     def _on_names_changed(self, event: NamesChanged) -> None:
         self.members.move(event.gossip, event.window)
-        self.view_exchange.update_seeds(event.seeds, sent=self._is_newcomer())
+        self.view_exchange.update_seeds(event.seeds, adopt_identity=self._is_newcomer())
 
     def _is_newcomer(self) -> bool:
         """Return whether this node is still new, so that it may join whichever cluster it finds at
@@ -454,7 +454,7 @@ class Node:
                 if len(self.placement.ring.members) == 1:
                     self._mark_all_incomplete()
                 self.identity.become_newcomer()
-                self.view_exchange.join((address,), sent=True)
+                self.view_exchange.join((address,), adopt_identity=True)
                 self._out.reply(event.id, None)
             case LeaveCommand():
                 self.departure.leave(event.id, drain=self.policy.merges)

@@ -63,11 +63,11 @@ class OpInterval(Struct, frozen=True):
 
     f: str
     key: str
-    asked: object
+    argument: object
     """Argument of the operation, such as the value to write."""
-    told: object
+    result: object
     """Value that a successful read returned. All other completions repeat the argument."""
-    begun: int
+    invoked: int
     """Time of the invocation, in microseconds."""
     ended: int | None
     """Time of the completion in microseconds, or None if it is unknown."""
@@ -98,29 +98,29 @@ def history_of(spans: Iterable[OpInterval]) -> list[JepsenOp]:
     free: list[int] = []
     busy: list[tuple[int, int]] = []
     processes = 0
-    for number, span in enumerate(sorted(spans, key=lambda span: span.begun)):
-        while busy and busy[0][0] < span.begun:
+    for number, span in enumerate(sorted(spans, key=lambda span: span.invoked)):
+        while busy and busy[0][0] < span.invoked:
             heappush(free, heappop(busy)[1])
         if free:
             process = heappop(free)
         else:
             process, processes = processes, processes + 1
-        rows.append((span.begun, False, number, process, span))
+        rows.append((span.invoked, False, number, process, span))
         if span.ended is not None:
-            rows.append((max(span.begun, span.ended), True, number, process, span))
+            rows.append((max(span.invoked, span.ended), True, number, process, span))
             if span.end != "info":
-                heappush(busy, (max(span.begun, span.ended), process))
+                heappush(busy, (max(span.invoked, span.ended), process))
     rows.sort(key=lambda row: row[:3])
     return [
         JepsenOp(index, process, span.end, span.f, _completion_value(span), at, span.key)
         if is_end
-        else JepsenOp(index, process, "invoke", span.f, span.asked, at, span.key)
+        else JepsenOp(index, process, "invoke", span.f, span.argument, at, span.key)
         for index, (at, is_end, _, process, span) in enumerate(rows)
     ]
 
 
 def _completion_value(span: OpInterval) -> object:
-    return span.told if span.f == "read" and span.end == "ok" else span.asked
+    return span.result if span.f == "read" and span.end == "ok" else span.argument
 
 
 ElleModel = Literal["rw-register", "set-full", "counter"]
@@ -334,27 +334,29 @@ def _message_id(fact: Fact) -> MessageId:
     return (fact.node, fact.epoch, payload.number)
 
 
-def _in_causal_order(rows: dict[str, deque[Fact]], awaited: set[MessageId]) -> Iterable[Fact]:
+def _in_causal_order(
+    facts_by_node: dict[str, deque[Fact]], unsent: set[MessageId]
+) -> Iterable[Fact]:
     """Yield the events of all nodes in causal order. Each node's events keep their order, and a
     message is always sent before it is received.
 
     Timestamps from different nodes are used only to choose between events that could both come
     next.
     """
-    while rows:
-        ready = [node for node, row in rows.items() if not _awaits_send(row[0], awaited)]
+    while facts_by_node:
+        ready = [node for node, row in facts_by_node.items() if not _awaits_send(row[0], unsent)]
         # If the facts are contradictory (a message is received before it is sent), continue anyway.
-        node = min(ready or rows, key=lambda node: (rows[node][0].at, node))
-        fact = rows[node].popleft()
-        if not rows[node]:
-            del rows[node]
+        node = min(ready or facts_by_node, key=lambda node: (facts_by_node[node][0].at, node))
+        fact = facts_by_node[node].popleft()
+        if not facts_by_node[node]:
+            del facts_by_node[node]
         if _is_sent(fact):
-            awaited.discard(_message_id(fact))
+            unsent.discard(_message_id(fact))
         yield fact
 
 
-def _awaits_send(fact: Fact, awaited: set[MessageId]) -> bool:
-    return isinstance(fact.payload, MessageReceived) and _message_id(fact) in awaited
+def _awaits_send(fact: Fact, unsent: set[MessageId]) -> bool:
+    return isinstance(fact.payload, MessageReceived) and _message_id(fact) in unsent
 
 
 def _describe_event(fact: Fact) -> str:

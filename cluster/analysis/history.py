@@ -48,16 +48,16 @@ class ClientOperation(Struct):
     """The value of a write, or the increment of a `count` as a decimal integer. The values that are
     written to one key must be unique, or some anomalies can't be detected.
     """
-    told: tuple[str, ...] = ()
+    read_values: tuple[str, ...] = ()
     """Values of all siblings that a successful read returned. Empty if the key didn't exist."""
     node: NodeId = NOBODY
     """Node that received the last attempt."""
-    saw: tuple[int, ...] = ()
+    dependencies: tuple[int, ...] = ()
     """Numbers of the writes and deletes that the client had read before this write, if the cluster
     keeps siblings. The dependencies of those operations don't need to be repeated.
     """
 
-    again: bool = False
+    retried: bool = False
     """Whether the operation was retried, so that an earlier attempt might take effect after the
     acknowledgement.
     """
@@ -78,11 +78,11 @@ class ClientOperation(Struct):
         return ClientOperation(*(getattr(self, name) for name in ClientOperation.__struct_fields__))
 
     @property
-    def surely_over(self) -> int:
+    def applied_by(self) -> int:
         """Time after which the operation can no longer take effect, or `NEVER` if there is no such
         time.
         """
-        return self.ended if self.outcome == "ok" and not self.again else NEVER
+        return self.ended if self.outcome == "ok" and not self.retried else NEVER
 
 
 Recorded = TypeVar("Recorded", bound=ClientOperation)
@@ -127,12 +127,16 @@ class OperationLog(Generic[Recorded]):
         return operation
 
     def end(
-        self, operation: Recorded, outcome: OperationOutcome, at: int, told: tuple[str, ...] = ()
+        self,
+        operation: Recorded,
+        outcome: OperationOutcome,
+        at: int,
+        read_values: tuple[str, ...] = (),
     ) -> None:
         """Record the outcome of an operation. If the client gave up and the acknowledgement arrives
         later, this method can be called a second time.
         """
-        operation.outcome, operation.ended, operation.told = outcome, at, told
+        operation.outcome, operation.ended, operation.read_values = outcome, at, read_values
         if self._pending.pop(operation.number, None) is not None and self._kept_max is not None:
             self._ended.append(operation)
             while len(self._ended) > self._kept_max:
@@ -165,12 +169,12 @@ class OperationLog(Generic[Recorded]):
             numbers += [op.number for op in self.changes.get(key, ()) if op.kind == "delete"]
         return tuple(numbers)
 
-    def waiting_since(self, *, changes: bool = False) -> int | None:
-        """Return the start time of the oldest pending operation, or None. If `changes` is true,
+    def waiting_since(self, *, writes_only: bool = False) -> int | None:
+        """Return the start time of the oldest pending operation, or None. If `writes_only` is true,
         ignore reads.
         """
         pending = self._pending.values()
-        return next((op.invoked for op in pending if op.changes or not changes), None)
+        return next((op.invoked for op in pending if op.changes or not writes_only), None)
 
     def counts(self) -> dict[str, int]:
         """Return the number of operations with each outcome, and the number that are pending."""
@@ -187,7 +191,7 @@ def text_of(blob: bytes) -> str:
 
 class RunHistory(Struct, frozen=True):
     operations: tuple[ClientOperation, ...]
-    reigns: tuple[MasterSpan, ...] = ()
+    master_spans: tuple[MasterSpan, ...] = ()
     final: dict[str, tuple[str, ...]] = {}
     """Values of each key after all faults were healed. An empty tuple means that the key didn't
     exist. Keys that couldn't be read are omitted.
@@ -236,9 +240,9 @@ class HistoryCheckConfig(Struct, frozen=True):
     """Maximum number of states that the linearizability search visits for one key before it reports
     "undecided". Each state costs about 200 bytes and 3 microseconds.
     """
-    core_tries_max: int = 400
+    shrink_searches_max: int = 400
     """Maximum number of searches that are used to shrink a counterexample."""
-    named_max: int = 100
+    examples_max: int = 100
     """Maximum number of examples to list of each anomaly, such as lost writes. The counts aren't
     limited.
     """

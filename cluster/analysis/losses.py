@@ -93,13 +93,13 @@ class KeyHistory:
         self._deletes_at = [op.invoked for op in deletes]
         self._resolution = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
 
-    def lost(self, found: Sequence[str]) -> list[LostWrite]:
-        """Return the acknowledged writes to this key that were lost. `found` contains the key's
+    def lost(self, final_values: Sequence[str]) -> list[LostWrite]:
+        """Return the acknowledged writes to this key that were lost. `final_values` contains the key's
         values at the end of the run.
         """
-        horizon = self._horizon(found, NEVER)
+        horizon = self._horizon(final_values, NEVER)
         lost = self._resolution.lost(self.acknowledged, horizon)
-        return [LostWrite(op, tuple(found)) for op in lost]
+        return [LostWrite(op, tuple(final_values)) for op in lost]
 
     def stale(self) -> list[StaleRead]:
         acknowledged = sorted(self.acknowledged, key=lambda op: op.ended)
@@ -108,45 +108,45 @@ class KeyHistory:
         self._resolution.begin()
         for read in self.reads:
             while applied < len(acknowledged) and acknowledged[applied].ended < read.invoked:
-                self._resolution.promised(acknowledged[applied])
+                self._resolution.acknowledge(acknowledged[applied])
                 applied += 1
-            missed = self._resolution.missed(self._horizon(read.told, read.ended))
+            missed = self._resolution.missed(self._horizon(read.read_values, read.ended))
             if missed is not None:
                 stale_reads.append(StaleRead(read, missed))
         return stale_reads
 
-    def unexplained_values(self, found: Sequence[str] | None) -> list[UnexplainedValue]:
+    def unexplained_values(self, final_values: Sequence[str] | None) -> list[UnexplainedValue]:
         """Return the values that no write could have produced. Check the results of all reads and
-        the final values in `found`.
+        the final values in `final_values`.
         """
         unexplained = [
             UnexplainedValue(read.key, value, read, _UNEXPLAINED_TEXT[code], code)
             for read in self.reads
-            for value in read.told
+            for value in read.read_values
             if (code := self._classify_value(value, read.ended))
         ]
         unexplained += [
             UnexplainedValue(self.key, value, None, _UNEXPLAINED_TEXT[code], code)
-            for value in found or ()
+            for value in final_values or ()
             if (code := self._classify_value(value, NEVER))
         ]
         return unexplained
 
-    def _classify_value(self, value: str, seen_by: int) -> UnexplainedCode:
+    def _classify_value(self, value: str, read_at: int) -> UnexplainedCode:
         indexes = self._indexes.get(value)
         if indexes is None:
             return "never-written" if self._complete else ""
         writes = [self.writes[index] for index in indexes]
         if not any(op.possible for op in writes):
             return "write-rejected"
-        if not any(op.possible and op.invoked <= seen_by for op in writes):
+        if not any(op.possible and op.invoked <= read_at for op in writes):
             return "written-later"
         return ""
 
-    def _horizon(self, values: Sequence[str], seen_by: int) -> int:
+    def _horizon(self, values: Sequence[str], read_at: int) -> int:
         resolution = self._resolution
-        deletes = bisect_right(self._deletes_at, seen_by)
-        horizon = resolution.absent(deletes, shown=bool(values))
+        deletes = bisect_right(self._deletes_at, read_at)
+        horizon = resolution.absent(deletes, has_value=bool(values))
         for value in values:
             indexes = self._indexes.get(value)
             if indexes is None:
@@ -155,7 +155,7 @@ class KeyHistory:
                 )
                 continue
             for index in indexes:
-                horizon = resolution.join(horizon, resolution.of(index, self.writes[index]))
+                horizon = resolution.join(horizon, resolution.horizon_of(index, self.writes[index]))
         return horizon
 
 
@@ -173,14 +173,14 @@ class _LastWriteWins:
         self._deletes = [-1]
         """Element n is the horizon of the first n deletes."""
         for op in deletes:
-            self._deletes.append(max(self._deletes[-1], op.surely_over))
+            self._deletes.append(max(self._deletes[-1], op.applied_by))
         self._latest: ClientOperation | None = None
 
-    def absent(self, deletes: int, *, shown: bool) -> int:
-        return self.nothing if shown else self._deletes[deletes]
+    def absent(self, deletes: int, *, has_value: bool) -> int:
+        return self.nothing if has_value else self._deletes[deletes]
 
-    def of(self, place: int, write: ClientOperation) -> int:  # noqa: ARG002
-        return write.surely_over
+    def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
+        return write.applied_by
 
     def join(self, a: int, b: int) -> int:
         return max(a, b)
@@ -192,7 +192,7 @@ class _LastWriteWins:
     def begin(self) -> None:
         self._latest = None
 
-    def promised(self, write: ClientOperation) -> None:
+    def acknowledge(self, write: ClientOperation) -> None:
         if self._latest is None or write.invoked > self._latest.invoked:
             self._latest = write
 
@@ -218,7 +218,7 @@ class _Siblings:
         self._closures: list[int] = []
         for op in writes:
             seen = 0
-            for number in op.saw:
+            for number in op.dependencies:
                 index = self._indexes.get(number)
                 if index is not None and index < len(self._closures):
                     seen |= self._closures[index]
@@ -228,11 +228,11 @@ class _Siblings:
             self._deletes.append(self._deletes[-1] | self._closures[self._indexes[op.number]])
         self._promised = 0
 
-    def absent(self, deletes: int, *, shown: bool) -> int:  # noqa: ARG002
+    def absent(self, deletes: int, *, has_value: bool) -> int:  # noqa: ARG002
         return self._deletes[deletes]
 
-    def of(self, place: int, write: ClientOperation) -> int:  # noqa: ARG002
-        return self._closures[place]
+    def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
+        return self._closures[index]
 
     def join(self, a: int, b: int) -> int:
         return a | b
@@ -252,7 +252,7 @@ class _Siblings:
     def begin(self) -> None:
         self._promised = 0
 
-    def promised(self, write: ClientOperation) -> None:
+    def acknowledge(self, write: ClientOperation) -> None:
         if write.kind == "write":
             self._promised |= 1 << self._indexes[write.number]
 

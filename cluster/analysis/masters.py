@@ -57,11 +57,11 @@ MASTER_FACTS: Final = frozenset((NodeStarted, ProcessObserved, TermBegan, TermEn
 """
 
 
-def with_fact(spans: Spans, fact: Fact, resumes_in: int | None) -> Spans:
+def with_fact(spans: Spans, fact: Fact, resumed_term: int | None) -> Spans:
     """Return the periods in which each node was master, updated with one fact. Facts must be
     applied in time order.
 
-    `resumes_in` is the term in which the fact's process will be master once it is running, or None
+    `resumed_term` is the term in which the fact's process will be master once it is running, or None
     if it won't be master. The caller supplies the term because only the caller knows whether the
     process was paused or restarted.
     """
@@ -70,7 +70,7 @@ def with_fact(spans: Spans, fact: Fact, resumes_in: int | None) -> Spans:
             return _begin_span(_end_span(spans, fact.node, fact.at), fact.node, term, fact.at)
         case TermEnded():
             return _end_span(spans, fact.node, fact.at)
-        case NodeStarted() if resumes_in is None:
+        case NodeStarted() if resumed_term is None:
             return _end_span(spans, fact.node, fact.at)
         # The master might have changed before the observer connected.
         case SnapshotTaken(rule=rule):
@@ -79,8 +79,8 @@ def with_fact(spans: Spans, fact: Fact, resumes_in: int | None) -> Spans:
             return _end_span(spans, fact.node, fact.at)
         case ProcessObserved(subject=subject, state="paused" | "gone"):
             return _end_span(spans, subject, fact.at)
-        case ProcessObserved(subject=subject, state="running") if resumes_in is not None:
-            return _begin_span(spans, subject, resumes_in, fact.at)
+        case ProcessObserved(subject=subject, state="running") if resumed_term is not None:
+            return _begin_span(spans, subject, resumed_term, fact.at)
         case _:
             return spans
 
@@ -106,11 +106,11 @@ class MasterHistory:
     discarded. It is built from the events that the nodes report.
     """
 
-    def __init__(self, fixed: NodeId = NOBODY) -> None:
+    def __init__(self, fixed_master: NodeId = NOBODY) -> None:
         """Create an empty history. In the `single` and `primary` architectures, the master never
-        changes and no event announces it, so the caller passes its name as `fixed`.
+        changes and no event announces it, so the caller passes its name as `fixed_master`.
         """
-        self._fixed = fixed
+        self._fixed = fixed_master
         self._paused: dict[NodeId, int] = {}
         """Term of each master whose process is paused."""
         self.spans: Spans = ()

@@ -31,12 +31,12 @@ class KeyMoves(Struct, frozen=True):
 
     keys: int = 0
     """Number of keys that existed both before and after the change."""
-    places: int = 0
+    replicas: int = 0
     """Number of replicas of those keys after the change."""
     keys_moved: int = 0
     """Number of keys of which at least one replica moved."""
-    places_moved: int = 0
-    needlessly: int = 0
+    replicas_moved: int = 0
+    avoidable_moves: int = 0
     """Number of replicas that moved to a node that was already a member."""
 
     @property
@@ -44,8 +44,8 @@ class KeyMoves(Struct, frozen=True):
         return self.keys_moved / self.keys if self.keys else 0.0
 
     @property
-    def places_share(self) -> float:
-        return self.places_moved / self.places if self.places else 0.0
+    def replicas_share(self) -> float:
+        return self.replicas_moved / self.replicas if self.replicas else 0.0
 
 
 def count_moves(
@@ -71,7 +71,7 @@ def count_moves(
 
 class Measures(Struct, frozen=True):
     """The metrics of one run. Counts are exact, but each list of examples is limited to
-    `HistoryCheckConfig.named_max` entries.
+    `HistoryCheckConfig.examples_max` entries.
     """
 
     began: int
@@ -93,9 +93,9 @@ class Measures(Struct, frozen=True):
     """Number of successful reads of registers."""
     stale_count: int = 0
     stale: tuple[StaleRead, ...] = ()
-    nowhere_count: int = 0
+    unexplained_count: int = 0
     """Number of observed values that no write explains."""
-    nowhere: tuple[UnexplainedValue, ...] = ()
+    unexplained: tuple[UnexplainedValue, ...] = ()
     counts_missing: int = 0
     """Total amount by which the final counter values are too low."""
     moved: KeyMoves = KeyMoves()
@@ -110,15 +110,15 @@ class Measures(Struct, frozen=True):
 
 
 def measure(
-    evidence: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, within_us: int = 0
+    history: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, within_us: int = 0
 ) -> Measures:
     """Compute the metrics of a run from its history. `Availability` describes `bucket_us` and
     `within_us`.
     """
-    operations = evidence.operations
-    began = evidence.began or min((op.invoked for op in operations), default=0)
+    operations = history.operations
+    began = history.began or min((op.invoked for op in operations), default=0)
     last = max((max(op.invoked, op.ended) for op in operations), default=began)
-    until = evidence.until or last
+    until = history.until or last
     availability = Availability(began, bucket_us, within_us)
     waiting = deque(sorted(operations, key=lambda op: (op.invoked, op.number)))
     completed: set[int] = set()
@@ -128,7 +128,7 @@ def measure(
             waiting.popleft()
         availability.add(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
-    writes = _check_writes(evidence)
+    writes = _check_writes(history)
     return Measures(
         began=began,
         until=until,
@@ -138,38 +138,38 @@ def measure(
         acknowledged=writes.acknowledged,
         unread=writes.unread,
         lost_count=len(writes.lost),
-        lost=tuple(writes.lost[: HISTORY_CHECK.named_max]),
+        lost=tuple(writes.lost[: HISTORY_CHECK.examples_max]),
         reads=writes.reads,
         stale_count=len(writes.stale),
-        stale=tuple(writes.stale[: HISTORY_CHECK.named_max]),
-        nowhere_count=len(writes.nowhere),
-        nowhere=tuple(writes.nowhere[: HISTORY_CHECK.named_max]),
+        stale=tuple(writes.stale[: HISTORY_CHECK.examples_max]),
+        unexplained_count=len(writes.unexplained),
+        unexplained=tuple(writes.unexplained[: HISTORY_CHECK.examples_max]),
         counts_missing=writes.counts_missing,
-        moved=count_moves(evidence.owners_before, evidence.owners_after),
-        dual_master_us=dual_master_us(evidence.reigns, until),
-        shared_terms=shared_terms(evidence.reigns),
+        moved=count_moves(history.owners_before, history.owners_after),
+        dual_master_us=dual_master_us(history.master_spans, until),
+        shared_terms=shared_terms(history.master_spans),
     )
 
 
 class _WriteChecks(Struct):
     lost: list[LostWrite] = []
     stale: list[StaleRead] = []
-    nowhere: list[UnexplainedValue] = []
+    unexplained: list[UnexplainedValue] = []
     acknowledged: int = 0
     unread: int = 0
     reads: int = 0
     counts_missing: int = 0
 
 
-def _check_writes(evidence: RunHistory) -> _WriteChecks:
+def _check_writes(history: RunHistory) -> _WriteChecks:
     checks = _WriteChecks()
-    for key, operations in by_key(evidence.operations).items():
+    for key, operations in by_key(history.operations).items():
         if any(op.kind not in ("write", "read", "delete") for op in operations):
-            if key in evidence.totals:
-                checks.counts_missing += counts_missing(operations, evidence.totals[key])
+            if key in history.totals:
+                checks.counts_missing += counts_missing(operations, history.totals[key])
             continue
-        key_history = KeyHistory(operations, siblings=evidence.siblings, complete=evidence.complete)
-        final = evidence.final.get(key)
+        key_history = KeyHistory(operations, siblings=history.siblings, complete=history.complete)
+        final = history.final.get(key)
         checks.acknowledged += len(key_history.acknowledged)
         checks.reads += len(key_history.reads)
         if final is None:
@@ -177,5 +177,5 @@ def _check_writes(evidence: RunHistory) -> _WriteChecks:
         else:
             checks.lost += key_history.lost(final)
         checks.stale += key_history.stale()
-        checks.nowhere += key_history.unexplained_values(final)
+        checks.unexplained += key_history.unexplained_values(final)
     return checks

@@ -26,7 +26,7 @@ from cluster.facts import (
 )
 from cluster.values.members import NodeId
 
-OFF_US: Final = 1_500_000
+OFFSET_MIN_US: Final = 1_500_000
 """Clock offset in microseconds above which times are corrected. It is much shorter than the period
 of silence after which a node's opinions are ignored.
 """
@@ -39,7 +39,7 @@ instead of to load.
 class _Clock(Struct):
     ahead_us: int
     """Offset that is currently subtracted from the node's times, in microseconds."""
-    most_us: int
+    largest_us: int
     """Largest offset measured since `since`, which comes from the message with the shortest delay.
     """
     since: int
@@ -53,24 +53,30 @@ class NodeClocks:
     def __init__(self) -> None:
         self._clocks: dict[NodeId, _Clock] = {}
 
-    def measure(self, node: NodeId, at: int, heard: int) -> int | None:
-        """Record that a fact with the timestamp `at` arrived from `node` at the local time `heard`.
+    def measure(self, node: NodeId, at: int, received_at: int) -> int | None:
+        """Record that a fact with the timestamp `at` arrived from `node` at the local time `received_at`.
 
         If the estimate of the node's clock offset changes, return the new offset in microseconds,
         which is positive if the node's clock is ahead. Otherwise, return None.
         """
-        ahead = at - heard
+        ahead = at - received_at
         clock = self._clocks.get(node)
         if clock is None:
-            clock = self._clocks[node] = _Clock(significant_offset(at, heard), ahead, heard)
+            clock = self._clocks[node] = _Clock(
+                significant_offset(at, received_at), ahead, received_at
+            )
             return clock.ahead_us or None
-        clock.most_us = max(clock.most_us, ahead)
+        clock.largest_us = max(clock.largest_us, ahead)
         # A fact from the future proves that the clock is ahead. A late fact is evidence only if the
         # delay persists.
-        if ahead <= clock.ahead_us + OFF_US and heard < clock.since + MEASURED_US:
+        if ahead <= clock.ahead_us + OFFSET_MIN_US and received_at < clock.since + MEASURED_US:
             return None
-        offset, clock.most_us, clock.since = significant_offset(clock.most_us, 0), ahead, heard
-        if abs(offset - clock.ahead_us) <= OFF_US and (offset or not clock.ahead_us):
+        offset, clock.largest_us, clock.since = (
+            significant_offset(clock.largest_us, 0),
+            ahead,
+            received_at,
+        )
+        if abs(offset - clock.ahead_us) <= OFFSET_MIN_US and (offset or not clock.ahead_us):
             return None
         clock.ahead_us = offset
         return offset
@@ -80,9 +86,9 @@ class NodeClocks:
         return clock.ahead_us if clock is not None else 0
 
 
-def significant_offset(at: int, heard: int) -> int:
+def significant_offset(at: int, received_at: int) -> int:
     """Return the clock offset `at - heard` in microseconds, or 0 if it is too small to correct."""
-    return at - heard if abs(at - heard) > OFF_US else 0
+    return at - received_at if abs(at - received_at) > OFFSET_MIN_US else 0
 
 
 def to_local_time(facts: Sequence[Fact], ahead_us: int) -> list[Fact]:
@@ -102,13 +108,13 @@ def to_local_time(facts: Sequence[Fact], ahead_us: int) -> list[Fact]:
     ]
 
 
-def _shift_times(payload: Payload, ahead: int) -> Payload:
-    """Return the payload with `ahead` subtracted from all of its times. The value 0 means "never"
+def _shift_times(payload: Payload, ahead_us: int) -> Payload:
+    """Return the payload with `ahead_us` subtracted from all of its times. The value 0 means "never"
     and isn't changed.
     """
 
     def shift(at: int) -> int:
-        return at - ahead if at else 0
+        return at - ahead_us if at else 0
 
     match payload:
         case SnapshotTaken():

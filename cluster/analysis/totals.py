@@ -40,7 +40,7 @@ class NodeTotals(Struct):
     """Number of operations by kind: "get" for reads, and "put" for anything that changes a key."""
     failed: int = 0
     """Number of operations that didn't reach their quorum."""
-    took: dict[str, DurationBuckets] = field(default_factory=lambda: {"put": {}, "get": {}})
+    durations: dict[str, DurationBuckets] = field(default_factory=lambda: {"put": {}, "get": {}})
     sent: Counter[str] = field(default_factory=Counter[str])
     """Number of messages sent, by kind."""
     received: Counter[str] = field(default_factory=Counter[str])
@@ -50,7 +50,7 @@ class NodeTotals(Struct):
     bytes_out: int = 0
     bytes_in: int = 0
     disk_bytes: int = 0
-    beliefs: Counter[str] = field(default_factory=Counter[str])
+    state_changes: Counter[str] = field(default_factory=Counter[str])
     """Number of times that a member changed to each state, in this node's view."""
     events: Counter[CountedEvent] = field(default_factory=Counter[CountedEvent])
 
@@ -62,7 +62,7 @@ class NodeTotals(Struct):
             case PulseReported() as pulse:
                 self._add_report(pulse)
             case MemberChanged(claim=claim):
-                self.beliefs[claim.state.word] += 1
+                self.state_changes[claim.state.word] += 1
             case SuspicionRaised():
                 self.events["suspicions"] += 1
             case StallNoticed():
@@ -84,7 +84,7 @@ class NodeTotals(Struct):
         self.operations.update(put=rates.puts, get=rates.gets)
         self.failed += rates.failed
         for kind, times in (("put", rates.put_times), ("get", rates.get_times)):
-            histogram = self.took[kind]
+            histogram = self.durations[kind]
             for bucket, count in times.items():
                 histogram[bucket] = histogram.get(bucket, 0) + count
         self.sent.update(pulse.sent)

@@ -266,7 +266,7 @@ class NodeMetrics:
         durations = HistogramMetricFamily(
             name, "Duration of the client operations that this node coordinated.", labels=("kind",)
         )
-        for kind, times in totals.took.items():
+        for kind, times in totals.durations.items():
             durations.add_metric((kind,), _cumulative_buckets(times), _total_seconds(times))
         yield durations
         yield _counters("messages_sent", "Messages sent to other nodes.", "kind", totals.sent)
@@ -282,7 +282,7 @@ class NodeMetrics:
             "disk_written_bytes", "Bytes of keys and values written to disk.", totals.disk_bytes
         )
         help_text = "Member state changes that this node observed, by new state."
-        yield _counters("member_changes", help_text, "state", totals.beliefs)
+        yield _counters("member_changes", help_text, "state", totals.state_changes)
         for event, help_text in EVENTS.items():
             yield _counter(event, help_text, totals.events[event])
         damaged = totals.pulse.rotted if totals.pulse else 0

@@ -170,7 +170,7 @@ class Failover:
                 if _is_accepted(result, accept, required_header):
                     assert isinstance(result, HttpReply)
                     return result
-                failure = _error_for_attempt(address, result, accept, changes=effect != "read")
+                failure = _error_for_attempt(address, result, accept, is_write=effect != "read")
                 if isinstance(failure, OutcomeUnknownError):
                     unknown = failure
                 elif failure.kind not in ("unreachable", "tls", "protocol", "unavailable"):
@@ -203,9 +203,9 @@ def _gossip_port_error(address: str, advice: str, response: HttpReply | None) ->
 
 
 def _error_for_attempt(
-    address: str, result: HttpReply | TransportError, accept: Collection[int], *, changes: bool
+    address: str, result: HttpReply | TransportError, accept: Collection[int], *, is_write: bool
 ) -> ClientError:
-    """Return the error for a failed attempt. `changes` is whether the request can change data."""
+    """Return the error for a failed attempt. `is_write` is whether the request can change data."""
     code = detail = ""
     kind: ErrorKind
     if isinstance(result, TransportError):
@@ -239,7 +239,7 @@ def _error_for_attempt(
                 or code == _FENCED
                 or (status >= 500 and status not in (501, 503) and kind != "room-crashed")
             )
-    if changes and uncertain:
+    if is_write and uncertain:
         message = f"the request might have been applied: {message}"
         error: ClientError = OutcomeUnknownError(message, kind, code, detail, response)
     else:

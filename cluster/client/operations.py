@@ -138,9 +138,13 @@ def open_room(
 
 
 def send_to_room(
-    nodes: Failover, name: str, act: Literal["call", "cast"], message: object, idempotent: bool
+    nodes: Failover,
+    name: str,
+    operation: Literal["call", "cast"],
+    message: object,
+    idempotent: bool,
 ) -> Operation[RoomResult]:
-    path = _path("rooms", name, act=act, again=1 if idempotent else None)
+    path = _path("rooms", name, act=operation, again=1 if idempotent else None)
     return _room(nodes, path, _to_json(message), idempotent=idempotent)
 
 

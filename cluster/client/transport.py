@@ -46,12 +46,12 @@ class DeadlineReader(RawIOBase):
     raises TimeoutError or ResponseTooLongError.
     """
 
-    def __init__(self, sock: socket.socket, patience_s: float) -> None:
+    def __init__(self, sock: socket.socket, timeout_s: float) -> None:
         super().__init__()
         self._socket = sock
         self._received = sock.makefile("rb", buffering=0)
-        self._timeout_s = patience_s
-        self._deadline = monotonic() + patience_s
+        self._timeout_s = timeout_s
+        self._deadline = monotonic() + timeout_s
         self._final_deadline = monotonic() + ANSWER_WITHIN_S
         self._bytes_left = ANSWER_BYTES_MAX
 

@@ -71,18 +71,18 @@ from cluster.values.members import Address, NodeId
 _lab_numbers: Final = count(1)
 
 
-async def join(window: Address, seed: Address) -> None:
-    """Ask a node to join a cluster. `window` is the node's HTTP address, and `seed` is the address
+async def join(http_address: Address, seed: Address) -> None:
+    """Ask a node to join a cluster. `http_address` is the node's HTTP address, and `seed` is the address
     of an existing member.
     """
-    await await_node_response(window, LocalApiClient(window).join(seed))
+    await await_node_response(http_address, LocalApiClient(http_address).join(seed))
 
 
-LEAVES_WITHIN_S = 10.0
+LEAVE_TIMEOUT_S = 10.0
 """Seconds to wait for a node to leave, in addition to the time for draining its partitions."""
-SERVES_WITHIN_NS = 10_000_000_000
-HINTS_WITHIN_NS = 20_000_000_000
-FREE_WITHIN_NS = 1_000_000_000
+SERVE_TIMEOUT_NS = 10_000_000_000
+HINTS_TIMEOUT_NS = 20_000_000_000
+UNLOCK_TIMEOUT_NS = 1_000_000_000
 """Time to wait for data directories to be unlocked. The nodes of a killed lab exit shortly after
 it.
 """
@@ -189,29 +189,31 @@ class Lab:
             await self._run_all(self._start_node(node, ()) for node in nodes)
             self._save_members()
             first, *others = nodes
-            await self._run_all(join(node.window, first.gossip) for node in others)
+            await self._run_all(join(node.http_address, first.gossip) for node in others)
             if not self.options.data:
-                write_http_addresses(self.root, (node.window for node in nodes))
+                write_http_addresses(self.root, (node.http_address for node in nodes))
         except BaseException:
             # Stop the nodes that have started, even on Ctrl-C.
             await self.stop()
             raise
         return tuple(node.process.ready for node in nodes if node.process is not None)
 
-    async def wait_until_serving(self, *, others_away: bool = False) -> bool:
+    async def wait_until_serving(self, *, allow_absent_members: bool = False) -> bool:
         """Wait until every node serves clients and has the complete ring. Return False on timeout.
 
-        If `others_away` is true, the ring may include members from an earlier run that were not
+        If `allow_absent_members` is true, the ring may include members from an earlier run that were not
         started.
         """
         names = frozenset(self.nodes.names())
         return await wait_for_all(
             self.nodes,
             lambda: (
-                is_serving(window, names, self.architecture, others_away=others_away)
+                is_serving(
+                    window, names, self.architecture, allow_absent_members=allow_absent_members
+                )
                 for window in self.http_addresses_by_node().values()
             ),
-            SERVES_WITHIN_NS,
+            SERVE_TIMEOUT_NS,
         )
 
     async def master(self) -> NodeId | None:
@@ -219,7 +221,7 @@ class Lab:
         being master, the one with the highest election term is returned.
         """
         nodes = self.nodes.running()
-        terms = await asyncio.gather(*(master_term(node.window) for node in nodes))
+        terms = await asyncio.gather(*(master_term(node.http_address) for node in nodes))
         term, _, name = max(
             ((t, -n, node.name) for n, (t, node) in enumerate(zip(terms, nodes, strict=True))),
             default=(0, 0, None),
@@ -230,8 +232,8 @@ class Lab:
         """Wait until the running nodes have delivered all their hints. Return False on timeout."""
         return await wait_for_all(
             self.nodes,
-            lambda: (has_no_hints(node.window) for node in self.nodes.running()),
-            HINTS_WITHIN_NS,
+            lambda: (has_no_hints(node.http_address) for node in self.nodes.running()),
+            HINTS_TIMEOUT_NS,
         )
 
     async def stop(self) -> None:
@@ -256,7 +258,7 @@ class Lab:
     def http_addresses_by_node(self) -> dict[NodeId, Address]:
         """Return the HTTP address of each node that is running or paused."""
         present = self.nodes.present()
-        return {node.name: node.window for node in present if node.process is not None}
+        return {node.name: node.http_address for node in present if node.process is not None}
 
     def addresses(self) -> tuple[NodeAddresses, ...]:
         """Return the addresses of the cluster's nodes, including nodes that are down. Nodes that
@@ -264,7 +266,9 @@ class Lab:
         """
         present = self.nodes.present()
         return tuple(
-            NodeAddresses(s.name, s.gossip, s.window) for s in present if s.window != ANY_PORT
+            NodeAddresses(s.name, s.gossip, s.http_address)
+            for s in present
+            if s.http_address != ANY_PORT
         )
 
     def is_paused(self, name: NodeId) -> bool:
@@ -386,7 +390,7 @@ class Lab:
         except LabError as error:
             if error.kind != "address-in-use":
                 raise
-            node.gossip = node.window = ANY_PORT
+            node.gossip = node.http_address = ANY_PORT
             await self._run_all([self._start_node(node, seeds)])
         node.left = False
         self._save_members()
@@ -427,7 +431,7 @@ class Lab:
             )
         node.left = True
         process.terminate()
-        within_s = PROFILES[self.options.profile].data.drain_max_us / 1e6 + LEAVES_WITHIN_S
+        within_s = PROFILES[self.options.profile].data.drain_max_us / 1e6 + LEAVE_TIMEOUT_S
         try:
             async with asyncio.timeout(within_s):
                 await node.gone.wait()
@@ -457,7 +461,7 @@ class Lab:
             cluster=self.cluster,
             profile=self.options.profile,
             gossip=node.gossip,
-            window=node.window,
+            http_address=node.http_address,
             join=seeds,
             allow_faults=self.options.allow_faults,
             seed=self.options.seed,
@@ -467,18 +471,18 @@ class Lab:
             rooms=self.options.rooms,
         )
         node.starting = True
-        self._facts.emit(ProcessObserved(node.name, "starting", 0, node.window))
+        self._facts.emit(ProcessObserved(node.name, "starting", 0, node.http_address))
         try:
             process = await start_node(start, self._cleanup.register, self._fork_server)
         except BaseException:
             # The node was reported as starting, so report its exit even on cancellation.
-            self._facts.emit(ProcessObserved(node.name, "gone", 0, node.window))
+            self._facts.emit(ProcessObserved(node.name, "gone", 0, node.http_address))
             raise
         finally:
             node.starting = False
         node.process = process
-        node.gossip, node.window = process.ready.gossip, process.ready.window
-        node.told, node.loses, node.late_ms = frozenset(), 0.0, 0
+        node.gossip, node.http_address = process.ready.gossip, process.ready.window
+        node.cut_peers, node.loss_fraction, node.delay_ms = frozenset(), 0.0, 0
         node.gone.clear()
         self._emit_process_state(node.name, process)
         watcher = asyncio.get_running_loop().create_task(self._watch(node, process))
@@ -486,12 +490,12 @@ class Lab:
         watcher.add_done_callback(self._watchers.discard)
 
     async def _watch(self, node: LabNode, process: NodeProcess) -> None:
-        node.last_words = await process.wait()
+        node.exit_reason = await process.wait()
         node.failure = process.failure
         node.process = None
         if self._cleanup is not None:
             self._cleanup.forget(process.pid)
-        self._facts.emit(ProcessObserved(node.name, "gone", process.pid, node.window))
+        self._facts.emit(ProcessObserved(node.name, "gone", process.pid, node.http_address))
         node.gone.set()
 
     def _emit_process_state(self, name: NodeId, process: NodeProcess) -> None:
@@ -530,7 +534,7 @@ async def _wait_for_unlocked_directories(nodes: Iterable[LabNode]) -> None:
 
     If only some nodes started, they would join the cluster that uses the other directories.
     """
-    deadline = monotonic_ns() + FREE_WITHIN_NS
+    deadline = monotonic_ns() + UNLOCK_TIMEOUT_NS
     for node in nodes:
         while conflict := describe_lock_conflict(node.data):
             if monotonic_ns() > deadline:

@@ -328,10 +328,10 @@ PROGRESS_DELAY_S: Final = 1.0
 
 class UpCommand:
     def __init__(
-        self, options: UpOptions, say: Callable[[str], None], warn: Callable[[str], None]
+        self, options: UpOptions, print_line: Callable[[str], None], warn: Callable[[str], None]
     ) -> None:
         self._options = options
-        self._print = say
+        self._print = print_line
         self._warn = warn
         self._lab = Lab(
             LabOptions(
@@ -384,7 +384,7 @@ class UpCommand:
 
     async def _until_served(self, stopped: asyncio.Future[Literal[True]]) -> None:
         """Wait until the cluster accepts writes, so that a printed address is usable immediately."""
-        serving = asyncio.ensure_future(self._lab.wait_until_serving(others_away=True))
+        serving = asyncio.ensure_future(self._lab.wait_until_serving(allow_absent_members=True))
         with self._progress_if_slow("waiting for the nodes to form a cluster"):
             await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
         if not serving.done():
@@ -413,7 +413,7 @@ class UpCommand:
         if stopping is None or stopping.is_set() or not self._ready:
             return
         if isinstance(payload, ProcessObserved) and payload.state == "gone":
-            exit_reason = self._lab.nodes.get(payload.subject).last_words
+            exit_reason = self._lab.nodes.get(payload.subject).exit_reason
             self._warn(f"{payload.subject} (process {payload.pid}) exited: {exit_reason}")
             if not self._lab.http_addresses_by_node():
                 self._warn("all nodes have exited. Run the same command again to restart them.")

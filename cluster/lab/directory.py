@@ -26,9 +26,9 @@ def fresh_directory() -> Path:
     return Path(tempfile.gettempdir()) / f"{PREFIX}{os.getpid()}-{monotonic_ns():x}"
 
 
-def write_http_addresses(root: Path, windows: Iterable[str]) -> None:
+def write_http_addresses(root: Path, addresses: Iterable[str]) -> None:
     (root / ADDRESSES_FILE).write_text(
-        "".join(f"{address}\n" for address in windows), encoding="ascii"
+        "".join(f"{address}\n" for address in addresses), encoding="ascii"
     )
 
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 class Audit(Struct, frozen=True):
     """The result of reading back acknowledged answers."""
 
-    asked: int
+    checked: int
     """Number of acknowledged answers that were checked."""
     missing: tuple[str, ...]
     """Keys whose quorum read succeeded but didn't return the acknowledged value."""
@@ -24,10 +24,10 @@ class Audit(Struct, frozen=True):
 
     def __str__(self) -> str:
         if not self.unreadable:
-            return f"all {self.asked} acknowledged answers that were checked are readable"
+            return f"all {self.checked} acknowledged answers that were checked are readable"
         examples = ", ".join(self.unreadable[:5])
         more = f" and {len(self.unreadable) - 5} more" if len(self.unreadable) > 5 else ""
-        return f"{len(self.unreadable)} of {self.asked} answers are unreadable: {examples}{more}"
+        return f"{len(self.unreadable)} of {self.checked} answers are unreadable: {examples}{more}"
 
 
 class AnswerLedger:

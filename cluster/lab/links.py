@@ -29,29 +29,31 @@ from cluster.values.members import Address, NodeId, natural_order
 # --- fault requests ---------------------------------------------------------------------------------
 
 
-async def set_cuts(window: Address, before: frozenset[NodeId], wanted: frozenset[NodeId]) -> None:
+async def set_cuts(
+    http_address: Address, before: frozenset[NodeId], wanted: frozenset[NodeId]
+) -> None:
     """Update the set of peers that a node cannot communicate with. `before` is the current set, and
     `wanted` is the new set.
     """
     if healed := before - wanted:
-        await _fault(window, "heal", peers=sorted(healed))
+        await _fault(http_address, "heal", peers=sorted(healed))
     if severed := wanted - before:
-        await _fault(window, "cut", peers=sorted(severed))
+        await _fault(http_address, "cut", peers=sorted(severed))
 
 
-async def set_loss(window: Address, part: float) -> None:
-    """Make a node drop the fraction `part` of its incoming and outgoing packets."""
-    await _fault(window, "loss", fraction=part)
+async def set_loss(http_address: Address, fraction: float) -> None:
+    """Make a node drop the fraction `fraction` of its incoming and outgoing packets."""
+    await _fault(http_address, "loss", fraction=fraction)
 
 
-async def set_delay(window: Address, late_ms: int) -> None:
-    """Make a node delay all outgoing packets by `late_ms` milliseconds."""
-    await _fault(window, "delay", delay_ms=late_ms)
+async def set_delay(http_address: Address, delay_ms: int) -> None:
+    """Make a node delay all outgoing packets by `delay_ms` milliseconds."""
+    await _fault(http_address, "delay", delay_ms=delay_ms)
 
 
-async def heal_all(window: Address) -> None:
+async def heal_all(http_address: Address) -> None:
     """Heal all network faults of a node. The caller must inject again any that should remain."""
-    await _fault(window, "heal")
+    await _fault(http_address, "heal")
 
 
 async def _fault(http_address: Address, kind: FaultKind, **arguments: object) -> None:
@@ -209,20 +211,20 @@ class LabLinks:
             self._undo_stack.push(undo_step)
         return message
 
-    async def slow(self, name: NodeId, late_ms: int) -> str:
-        """Delay a node's outgoing packets by `late_ms` milliseconds. A value of 0 ends the delay."""
-        if not 0 <= late_ms <= DELAY_MS_MAX:
+    async def slow(self, name: NodeId, delay_ms: int) -> str:
+        """Delay a node's outgoing packets by `delay_ms` milliseconds. A value of 0 ends the delay."""
+        if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise LabError(
                 f"The delay must be between 0 and {DELAY_MS_MAX // 1_000} s.", kind="bad-delay"
             )
         self._nodes.process(name)
-        if not late_ms and name not in self._delays_ms:
+        if not delay_ms and name not in self._delays_ms:
             raise LabError(
                 f"{name} has no injected delay. To add a delay, specify a duration, such as 1 s.",
                 kind="not-delayed",
             )
-        message = await self._slow(name, late_ms)
-        if late_ms:
+        message = await self._slow(name, delay_ms)
+        if delay_ms:
             undo_step = UndoStep(
                 f"remove the delay of {name}",
                 lambda: self._slow(name, 0),
@@ -231,22 +233,22 @@ class LabLinks:
             self._undo_stack.push(undo_step)
         return message
 
-    async def sync_faults(self, *, everybody: bool = False) -> None:
+    async def sync_faults(self, *, require_all: bool = False) -> None:
         """Send the current network fault settings to every running node that doesn't have them yet.
 
-        Raise `LabError` if all updates fail. If `everybody` is true, a single failed update also
+        Raise `LabError` if all updates fail. If `require_all` is true, a single failed update also
         raises the error.
         """
         async with self._update_lock:
-            await self._sync_nodes(everybody=everybody)
+            await self._sync_nodes(require_all=require_all)
 
-    async def _sync_nodes(self, *, everybody: bool) -> None:
+    async def _sync_nodes(self, *, require_all: bool) -> None:
         names = self._nodes.names()
         loss_fraction = loss_at_each_end(self._loss_percent)
         updates = [
             (node, wanted)
             for node in self._nodes.running()
-            if (node.told, node.loses, node.late_ms)
+            if (node.cut_peers, node.loss_fraction, node.delay_ms)
             != (
                 wanted := (
                     self._cuts.severed(node.name, names),
@@ -259,7 +261,7 @@ class LabLinks:
             *(_update_node(node, *wanted) for node, wanted in updates), return_exceptions=True
         )
         failures = [result for result in results if isinstance(result, BaseException)]
-        if failures and (everybody or len(failures) == len(updates)):
+        if failures and (require_all or len(failures) == len(updates)):
             raise failures[0]
 
     async def _lose(self, percent: int) -> str:
@@ -279,11 +281,11 @@ class LabLinks:
                     self._facts.emit(FaultHealed("loss", name))
         return f"Packet loss is now {percent} %." if percent else "Packet loss was stopped."
 
-    async def _slow(self, name: NodeId, late_ms: int) -> str:
+    async def _slow(self, name: NodeId, delay_ms: int) -> str:
         before = self._delays_ms.pop(name, 0)
-        if late_ms:
-            self._delays_ms[name] = late_ms
-            self._facts.emit(FaultInjected("delay", name, (), f"{late_ms} ms"))
+        if delay_ms:
+            self._delays_ms[name] = delay_ms
+            self._facts.emit(FaultInjected("delay", name, (), f"{delay_ms} ms"))
         try:
             await self.sync_faults()
         except LabError:
@@ -294,9 +296,9 @@ class LabLinks:
         finally:
             if name not in self._delays_ms:
                 self._facts.emit(FaultHealed("delay", name))
-        if not late_ms:
+        if not delay_ms:
             return f"The delay of {name} was removed."
-        return f"Packets from {name} are now delayed by {late_ms:,} ms."
+        return f"Packets from {name} are now delayed by {delay_ms:,} ms."
 
     async def _cut(self, cut: LinkCut, message: str) -> str:
         if not self._cuts.add(cut):
@@ -319,7 +321,9 @@ class LabLinks:
         for active_cut in cuts:
             self._cuts.remove(active_cut)
         try:
-            await self.sync_faults(everybody=True)  # A link stays cut unless both ends are updated.
+            await self.sync_faults(
+                require_all=True
+            )  # A link stays cut unless both ends are updated.
         except LabError:
             for active_cut in cuts:
                 self._cuts.add(active_cut)  # Allow the heal to be retried.
@@ -345,20 +349,20 @@ class LabLinks:
 
 
 async def _update_node(
-    node: LabNode, severed: frozenset[NodeId], loss_fraction: float, late_ms: int
+    node: LabNode, severed: frozenset[NodeId], loss_fraction: float, delay_ms: int
 ) -> None:
     """Bring one node's injected network faults up to date. Only the changed settings are sent, and
     they are recorded in `node`.
     """
-    if (node.loses and not loss_fraction) or (node.late_ms and not late_ms):
-        await heal_all(node.window)
-        node.told, node.loses, node.late_ms = frozenset(), 0.0, 0
-    if node.loses != loss_fraction:
-        await set_loss(node.window, loss_fraction)
-        node.loses = loss_fraction
-    if node.late_ms != late_ms:
-        await set_delay(node.window, late_ms)
-        node.late_ms = late_ms
-    if node.told != severed:
-        await set_cuts(node.window, node.told, severed)
-        node.told = severed
+    if (node.loss_fraction and not loss_fraction) or (node.delay_ms and not delay_ms):
+        await heal_all(node.http_address)
+        node.cut_peers, node.loss_fraction, node.delay_ms = frozenset(), 0.0, 0
+    if node.loss_fraction != loss_fraction:
+        await set_loss(node.http_address, loss_fraction)
+        node.loss_fraction = loss_fraction
+    if node.delay_ms != delay_ms:
+        await set_delay(node.http_address, delay_ms)
+        node.delay_ms = delay_ms
+    if node.cut_peers != severed:
+        await set_cuts(node.http_address, node.cut_peers, severed)
+        node.cut_peers = severed

@@ -131,12 +131,12 @@ class LocalCluster:
     @property
     def addresses(self) -> tuple[str, ...]:
         """The HTTP addresses of `nodes`, in the same order."""
-        return tuple(node.window for node in self._lab.addresses())
+        return tuple(node.http_address for node in self._lab.addresses())
 
     def address(self, node: str) -> str:
         """Return the HTTP address of a node."""
         try:
-            return self._lab.nodes.get(_node_id(node)).window
+            return self._lab.nodes.get(_node_id(node)).http_address
         except LabError as error:
             raise ClusterError(str(error), error.kind) from None
 

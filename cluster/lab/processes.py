@@ -130,7 +130,7 @@ class NodeStart(Struct, frozen=True):
     cluster: str
     profile: str
     gossip: Address
-    window: Address
+    http_address: Address
     join: tuple[Address, ...] = ()
     allow_faults: bool = True
     seed: int | None = None
@@ -148,7 +148,14 @@ class NodeStart(Struct, frozen=True):
         """
         command = [sys.executable, "-P", "-m", "cluster", "--stdin-guard"]
         command += ["--name", self.name, "--data", self.data, "--cluster", self.cluster]
-        command += ["--gossip", self.gossip, "--window", self.window, "--profile", self.profile]
+        command += [
+            "--gossip",
+            self.gossip,
+            "--window",
+            self.http_address,
+            "--profile",
+            self.profile,
+        ]
         for address in self.join:
             command += ["--join", address]
         if self.allow_faults:
@@ -336,16 +343,16 @@ SEEDS: Final = 3
 """Maximum number of seed addresses that a starting node receives."""
 
 
-async def await_node_response(window: Address, request: Awaitable[T]) -> T:
+async def await_node_response(http_address: Address, request: Awaitable[T]) -> T:
     """Await an HTTP request to a node. Raise `LabError` if the node rejects it or doesn't respond."""
     try:
         return await request
     except HttpApiError as error:
         if not error.status:
-            message = f"The node at {window} is not responding. Check whether it is paused."
+            message = f"The node at {http_address} is not responding. Check whether it is paused."
             raise LabError(message, kind="no-answer") from None
         raise LabError(
-            f"The node at {window} rejected the request: {error}", kind="node-refused"
+            f"The node at {http_address} rejected the request: {error}", kind="node-refused"
         ) from None
 
 
@@ -354,7 +361,7 @@ class NodeAddresses(Struct, frozen=True):
 
     name: NodeId
     gossip: Address
-    window: Address
+    http_address: Address
 
 
 class LabNode:
@@ -366,22 +373,22 @@ class LabNode:
         self.name = name
         self.data = data
         self.gossip = ANY_PORT
-        self.window = ANY_PORT
+        self.http_address = ANY_PORT
         self.process: NodeProcess | None = None
         self.starting = False
         self.gone = asyncio.Event()
         self.left = False
         self.wiped = False
         """Whether the data directory was deleted and the node has not been restarted since."""
-        self.last_words = ""
+        self.exit_reason = ""
         """Description of why the node's last process exited."""
         self.failure: NodeFailure | None = None
         """The fatal error that its last process reported, if any."""
-        self.told: frozenset[NodeId] = frozenset()
+        self.cut_peers: frozenset[NodeId] = frozenset()
         """The peers that the current process is configured to be cut off from."""
-        self.loses = 0.0
+        self.loss_fraction = 0.0
         """The fraction of packets that the current process is configured to drop."""
-        self.late_ms = 0
+        self.delay_ms = 0
         """The delay in milliseconds that the current process is configured to add to outgoing
         packets.
         """

@@ -26,13 +26,13 @@ class Progress:
         return advanced
 
 
-def _has_fetched(before: SnapshotTaken, now: SnapshotTaken) -> bool:
+def _has_fetched(before: SnapshotTaken, after: SnapshotTaken) -> bool:
     keys = {row.partition: row.keys for row in before.transfers}
-    return len(now.filling) < len(before.filling) or any(
-        row.keys > keys.get(row.partition, 0) for row in now.transfers
+    return len(after.filling) < len(before.filling) or any(
+        row.keys > keys.get(row.partition, 0) for row in after.transfers
     )
 
 
-def _has_delivered(before: SnapshotTaken, now: SnapshotTaken) -> bool:
-    remaining = {hints.target: hints.count for hints in now.hints}
+def _has_delivered(before: SnapshotTaken, after: SnapshotTaken) -> bool:
+    remaining = {hints.target: hints.count for hints in after.hints}
     return any(remaining.get(hints.target, 0) < hints.count for hints in before.hints)

@@ -38,7 +38,7 @@ class QuizAnswer(Struct, frozen=True):
 
     key: str
     value: bytes
-    again: bool
+    overwrites: bool
     """Whether this answer replaces the player's answer from an earlier round."""
 
 
@@ -73,7 +73,7 @@ class QuizScript:
         return QuizAnswer(
             key=f"quiz/room{room + 1}/q{self._question}/player{player + 1}",
             value=f"{choice} after {thought_ms} ms, round {self._round}".encode(),
-            again=self._round > 1,
+            overwrites=self._round > 1,
         )
 
 
@@ -95,7 +95,7 @@ class LoadHistory(OperationLog[ClientOperation]):
     ) -> ClientOperation:
         """Record the start of an operation. `read` contains the values that a write replaces."""
         saw = self.seen(key, map(text_of, read))
-        operation = ClientOperation(0, 0, kind, key, at, value=text_of(value), saw=saw)
+        operation = ClientOperation(0, 0, kind, key, at, value=text_of(value), dependencies=saw)
         self.begin(operation)
         # Treat each operation as a separate client, so that no client has concurrent operations.
         operation.client = operation.number
@@ -106,15 +106,15 @@ class LoadHistory(OperationLog[ClientOperation]):
         operation: ClientOperation,
         outcome: OperationOutcome,
         at: int,
-        told: tuple[str, ...] = (),
+        read_values: tuple[str, ...] = (),
     ) -> None:
-        super().end(operation, outcome, at, told)
+        super().end(operation, outcome, at, read_values)
         self.running.add(operation, self.waiting_since())
         if operation.changes:
-            self.writing.add(operation, self.waiting_since(changes=True))
+            self.writing.add(operation, self.waiting_since(writes_only=True))
 
     def to_run_history(
-        self, reigns: tuple[MasterSpan, ...] = (), *, siblings: bool, until: int
+        self, master_spans: tuple[MasterSpan, ...] = (), *, siblings: bool, until: int
     ) -> RunHistory:
         """Return the history for the consistency checker.
 
@@ -122,7 +122,7 @@ class LoadHistory(OperationLog[ClientOperation]):
         """
         return RunHistory(
             tuple(self.operations.values()),
-            reigns,
+            master_spans,
             final=dict(self.final),
             siblings=siblings,
             complete=self.complete,
@@ -166,7 +166,7 @@ class Workload:
         facts: LabFacts,
         random: Random,
         nodes: Callable[[], Sequence[NodeAddresses]],
-        lines: PlayerConnections,
+        connections: PlayerConnections,
     ) -> None:
         self.options = options
         self.ledger = AnswerLedger()
@@ -179,7 +179,7 @@ class Workload:
         self._random = random
         self._quiz = QuizScript(Random(random.getrandbits(64)), options.keys_max)
         self._nodes = nodes
-        self._player_connections = lines
+        self._player_connections = connections
         self._turn = 0
         self._failed_at: dict[NodeId, int] = {}
         self._tasks: set[asyncio.Task[None]] = set()
@@ -246,7 +246,7 @@ class Workload:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def answer(self, count: int, at_once: int = 16) -> None:
+    async def answer(self, count: int, concurrency: int = 16) -> None:
         """Write `count` answers in addition to the steady load, and wait until they finish."""
         remaining = iter(range(count))
 
@@ -254,12 +254,12 @@ class Workload:
             for _ in remaining:
                 await self._write_answer()
 
-        await asyncio.gather(*(player() for _ in range(at_once)))
+        await asyncio.gather(*(player() for _ in range(concurrency)))
 
     async def _write_answer(self) -> None:
         answer = self._quiz.next()
         self.ledger.attempted(answer.key, answer.value)
-        before = await self._recorded_read(answer.key) if answer.again else None
+        before = await self._recorded_read(answer.key) if answer.overwrites else None
         read, context = (before.values, before.context) if before is not None else ((), {})
         operation = self.history.begin_operation(
             "write", answer.key, self._facts.now(), answer.value, read
@@ -271,7 +271,7 @@ class Workload:
                 result = await self._player_connections.put(node, answer.key, answer.value, context)
                 if result == "acknowledged":
                     self._acknowledge(answer)
-                    operation.again = outcome_unknown
+                    operation.retried = outcome_unknown
                     self._end(operation, "ok")
                     return
                 self._failed_at[node.name] = self._facts.now()
@@ -359,7 +359,7 @@ class Workload:
         running, now = self.history.running, self._facts.now()
         share = running.total.share
         outage = running.longest_outage(now, self.history.waiting_since())
-        writing, waiting = self.history.writing, self.history.waiting_since(changes=True)
+        writing, waiting = self.history.writing, self.history.waiting_since(writes_only=True)
         self._facts.emit(
             WorkloadCounted(
                 acknowledged=self.acknowledged,
@@ -406,7 +406,7 @@ class Workload:
 
         await asyncio.gather(*(reader() for _ in range(self.options.audit_parallel)))
         audit = Audit(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
-        self._audited = audit.asked
+        self._audited = audit.checked
         self._unreadable = len(audit.unreadable)
         self._audits += 1
         return audit

@@ -23,19 +23,19 @@ from cluster.values.members import Address, MemberState, NodeId
 
 
 async def is_serving(
-    window: Address,
+    http_address: Address,
     names: frozenset[NodeId],
     architecture: ArchitectureConfig,
     *,
-    others_away: bool = False,
+    allow_absent_members: bool = False,
 ) -> bool:
     """Return whether a node is ready to serve clients in a cluster that consists of `names`.
 
     The node's ring must have the expected members, and no partition transfer may be in progress. In
     an architecture with a master, the node must also know the master and see all other nodes as
-    alive. If `others_away` is true, the cluster may have additional members that are not running.
+    alive. If `allow_absent_members` is true, the cluster may have additional members that are not running.
     """
-    snapshot = await _snapshot(window)
+    snapshot = await _snapshot(http_address)
     if snapshot is None or snapshot.filling:
         return False
     expected_members = frozenset(build_layout(architecture, RingConfig(), tuple(names)).members)
@@ -44,7 +44,7 @@ async def is_serving(
         member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
     }
     known = frozenset((*alive, snapshot.name))
-    if others_away:
+    if allow_absent_members:
         ring_complete, members_visible = expected_members <= ring_members, names <= known
     else:
         ring_complete, members_visible = (
@@ -57,19 +57,19 @@ async def is_serving(
     return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
 
 
-async def master_term(window: Address) -> int:
+async def master_term(http_address: Address) -> int:
     """Ask a node whether it is the master, and return its election term if so. Return 0 if the node
     is not the master or doesn't respond.
 
     If the architecture has no elections, the master's term is 1.
     """
-    snapshot = await _snapshot(window)
+    snapshot = await _snapshot(http_address)
     return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
 
 
-async def has_no_hints(window: Address) -> bool:
+async def has_no_hints(http_address: Address) -> bool:
     """Return whether a node responds and has no writes left to deliver by hinted handoff."""
-    snapshot = await _snapshot(window)
+    snapshot = await _snapshot(http_address)
     return snapshot is not None and not any(depth.count for depth in snapshot.hints)
 
 
@@ -83,7 +83,7 @@ async def wait_for_all(
     advanced_at = sampled_at = monotonic_ns()
     while not all(await asyncio.gather(*checks())):
         if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
-            requests = (_snapshot(node.window) for node in nodes.running())
+            requests = (_snapshot(node.http_address) for node in nodes.running())
             snapshots = await asyncio.gather(*requests)
             sampled_at = monotonic_ns()
             if progress.advanced(filter(None, snapshots)):

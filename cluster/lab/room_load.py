@@ -45,9 +45,9 @@ class RoomsOptions(Struct, frozen=True):
     """Number of players in each room."""
     tries_max: int = 4
     """Maximum number of nodes to try for one message."""
-    openings_max: int = 50
+    open_attempts_max: int = 50
     """Maximum number of attempts to open a room."""
-    opening: int = 8
+    concurrent_opens: int = 8
     """Maximum number of rooms to open concurrently."""
     in_flight_max: int = 64
     """Maximum number of concurrent messages. Messages beyond the limit are skipped."""
@@ -94,12 +94,12 @@ class RoomPlayers:
         await self._connections.close()
 
     async def _run(self) -> None:
-        semaphore = asyncio.Semaphore(self.options.opening)
+        semaphore = asyncio.Semaphore(self.options.concurrent_opens)
 
         async def open_one(room: str) -> None:
             async with semaphore:
                 # Opening a room is idempotent, so it is safe to retry.
-                for _ in range(self.options.openings_max):
+                for _ in range(self.options.open_attempts_max):
                     if await self._send(RoomRequest(room, "open", b"{}", again=True)):
                         self._questions[room] = 0
                         return
@@ -162,7 +162,7 @@ class RoomPlayers:
 
     async def _request_with_retries(self, request: RoomRequest) -> bytes:
         """Retry a request until the room replies. Raise `LabError` after `openings_max` attempts."""
-        for _ in range(self.options.openings_max):
+        for _ in range(self.options.open_attempts_max):
             response = await self._try_nodes(request)
             if isinstance(response, RoomResponse):
                 return response.reply

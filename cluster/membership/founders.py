@@ -122,9 +122,9 @@ class Founders:
         """Return the nodes that recently reported a different list of voters."""
         return tuple(sorted(n for n, until in self._conflicts.items() if until > self._out.now))
 
-    def halt_as_newcomer(self, theirs: tuple[NodeId, ...], sender: NodeId) -> None:
+    def halt_as_newcomer(self, peer_founders: tuple[NodeId, ...], sender: NodeId) -> None:
         """Halt this node, because the cluster that it tries to join has a different list of voters."""
-        self._halt(f"the cluster of {sender}", theirs)
+        self._halt(f"the cluster of {sender}", peer_founders)
 
     def _halt(self, owner: str, other_founders: tuple[NodeId, ...]) -> None:
         self._out.halt(

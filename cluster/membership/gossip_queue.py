@@ -47,14 +47,14 @@ class Rumours:
         self._send_counts[claim.name] = 0
         self._by_send_count[0][claim.name] = claim
 
-    def take(self, room: int, members: int) -> tuple[Claim, ...]:
-        """Return queued membership updates that fit in `room` bytes, and count them as sent.
-        `members` is the cluster size.
+    def take(self, free_bytes: int, cluster_size: int) -> tuple[Claim, ...]:
+        """Return queued membership updates that fit in `free_bytes` bytes, and count them as sent.
+        `cluster_size` is the cluster size.
         """
         if not self._send_counts:
             return ()
-        claims = self._select_claims(room)
-        limit = self._retransmit_mult * ceil(log10(members + 1))
+        claims = self._select_claims(free_bytes)
+        limit = self._retransmit_mult * ceil(log10(cluster_size + 1))
         for claim in claims:
             name = claim.name
             send_count = self._send_counts.pop(name)

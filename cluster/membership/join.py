@@ -60,14 +60,14 @@ class ViewExchange:
         self.on_all_whole: Callable[[], None] = lambda: None
         """Callback for when every member with a new disk has recovered its data."""
 
-    def join(self, seeds: tuple[Address, ...], *, sent: bool) -> None:
+    def join(self, seeds: tuple[Address, ...], *, adopt_identity: bool) -> None:
         """Contact the seeds, and keep retrying each one until a member responds at its address.
 
-        If `sent` is true, this node joins the seeds' cluster even if that cluster has another
+        If `adopt_identity` is true, this node joins the seeds' cluster even if that cluster has another
         identity.
         """
         own = self._members.own.gossip
-        if sent:
+        if adopt_identity:
             self._join_targets.update(seeds)
         for seed in seeds:
             if seed != own and seed not in self._seeds:
@@ -87,7 +87,7 @@ class ViewExchange:
         """Return whether this node was told to join a cluster that hasn't responded yet."""
         return any(map(self._is_unreached, self._join_targets))
 
-    def update_seeds(self, seeds: tuple[Address, ...], *, sent: bool) -> None:
+    def update_seeds(self, seeds: tuple[Address, ...], *, adopt_identity: bool) -> None:
         """Join the configured seeds at their current addresses.
 
         Their previous addresses are discarded, because unrelated nodes may now be using them.
@@ -97,7 +97,7 @@ class ViewExchange:
         self._seeds = [seed for seed in self._seeds if seed not in stale]
         self._join_targets -= stale
         self._reached_seeds -= stale
-        self.join(seeds, sent=sent)
+        self.join(seeds, adopt_identity=adopt_identity)
 
     def _is_unreached(self, seed: Address) -> bool:
         return seed not in self._reached_seeds and self._members.name_at(seed) is None
@@ -108,12 +108,12 @@ class ViewExchange:
     def _push(self, to: NodeId, address: Address) -> None:
         joins = address in self._join_targets and self._is_unreached(address)
         at = address if address in self._seeds else NOWHERE
-        self._out.send(to, address, "stream", self._make_view(answer=False, joins=joins, at=at))
+        self._out.send(to, address, "stream", self._make_view(is_reply=False, joins=joins, at=at))
 
-    def _make_view(self, *, answer: bool, joins: bool, at: Address) -> PushPull:
+    def _make_view(self, *, is_reply: bool, joins: bool, at: Address) -> PushPull:
         return PushPull(
             self._members.all_claims(),
-            answer,
+            is_reply,
             joins,
             at,
             self._partitions,
@@ -168,7 +168,7 @@ class ViewExchange:
         """
         sender_claim = next((claim for claim in body.claims if claim.name == sender), None)
         if not body.answer:
-            view = self._make_view(answer=True, joins=body.joins, at=body.at)
+            view = self._make_view(is_reply=True, joins=body.joins, at=body.at)
             if sender_claim is not None:
                 known, earlier = (
                     self._disks.known(sender_claim),
@@ -194,7 +194,7 @@ class ViewExchange:
         if body.whole and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
-    def _shows_older_copy(self, answer: PushPull) -> bool:
+    def _shows_older_copy(self, response: PushPull) -> bool:
         """Return whether a peer's response shows that this node's disk is an outdated copy, such as
         a backup.
 
@@ -203,8 +203,8 @@ class ViewExchange:
         disks = self._disks
         # Earlier releases send only `known_commits`, which includes the counts of the current boot.
         return (
-            0 < disks.commits < answer.known_commits
-            or 0 < disks.commits_at_boot < answer.earlier_commits
+            0 < disks.commits < response.known_commits
+            or 0 < disks.commits_at_boot < response.earlier_commits
         )
 
     def reject_founders(self, packet: Packet, view: PushPull, source: Address) -> None:
@@ -218,7 +218,7 @@ class ViewExchange:
         founders.record_conflict(sender)
         if not view.answer:
             address = next((c.gossip for c in view.claims if c.name == sender), source)
-            answer = self._make_view(answer=True, joins=view.joins, at=NOWHERE)
+            answer = self._make_view(is_reply=True, joins=view.joins, at=NOWHERE)
             self._out.send(sender, address, "stream", replace(answer, claims=()))
         elif view.established and not self._is_established():
             founders.halt_as_newcomer(view.founders or (), sender)
@@ -233,12 +233,12 @@ class ViewExchange:
             answer = PushPull((), answer=True, partitions=self._partitions)
             self._out.send(packet.sender, source, "datagram", answer)
 
-    def notify_superseded(self, later: Claim, source: Address) -> None:
+    def notify_superseded(self, newer_claim: Claim, source: Address) -> None:
         """Notify an old process that a newer process now uses the same node name. The old process
         then stops.
         """
-        if self._pass_rate_limit(self._notified_at, later.name):
-            self._out.send(later.name, source, "datagram", Gossip(), claims=(later,))
+        if self._pass_rate_limit(self._notified_at, newer_claim.name):
+            self._out.send(newer_claim.name, source, "datagram", Gossip(), claims=(newer_claim,))
 
     def notify_forgotten(self, packet: Packet, known: Claim, source: Address) -> None:
         """Notify a node that an operator has declared it permanently lost, so that it halts.
@@ -320,13 +320,13 @@ class Reconnector:
         self._push = push
         self._backoffs: dict[Address, _Backoff] = {}
 
-    def tick(self, unmet: list[Address]) -> None:
+    def tick(self, unreached_seeds: list[Address]) -> None:
         """Try to reconnect to each address whose backoff delay has passed. The candidates are the
-        dead members and the unreached seed addresses in `unmet`.
+        dead members and the unreached seed addresses in `unreached_seeds`.
         """
         now = self._out.now
         targets = {self._roster.claims[name].gossip: name for name in self._roster.dead_members()}
-        for seed in unmet:
+        for seed in unreached_seeds:
             targets.setdefault(seed, NOBODY)
         old = self._backoffs
         self._backoffs = {address: old.get(address) or _Backoff(now) for address in targets}

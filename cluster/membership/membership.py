@@ -62,14 +62,14 @@ class Membership:
     """One node's view of the state of every member."""
 
     def __init__(
-        self, out: Outbox, config: MembershipConfig, gossip: Address, window: Address
+        self, out: Outbox, config: MembershipConfig, gossip: Address, http_address: Address
     ) -> None:
         self._out = out
         self._config = config
         self.me = out.name
         self.leaving = False
         self.rumours = Rumours(config.retransmit_mult)
-        own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip, window)
+        own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip, http_address)
         self.roster = MemberTable(own)
         self.claims = self.roster.claims
         """The newest membership record of each member. Callers must not modify the dictionary."""
@@ -125,13 +125,13 @@ class Membership:
         claim = self.claims.get(name)
         return claim is not None and claim.state is ALIVE
 
-    def others(self, worst: MemberState) -> tuple[NodeId, ...]:
+    def others(self, worst_state: MemberState) -> tuple[NodeId, ...]:
         """Return the sorted names of the other members, filtered by state.
 
-        `worst` is the least healthy state to include. For example, `SUSPECT` selects the alive and
+        `worst_state` is the least healthy state to include. For example, `SUSPECT` selects the alive and
         the suspected members.
         """
-        return self.roster.others(worst)
+        return self.roster.others(worst_state)
 
     def ring_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that haven't left, been removed or drained."""
@@ -197,7 +197,7 @@ class Membership:
         if commits and claim is not None and claim.epoch == self._current_sender[1]:
             self.disks.record_commits(claim, commits)
 
-    def learn(self, claim: Claim, via: Via, teller: NodeId) -> None:
+    def learn(self, claim: Claim, via: Via, sender: NodeId) -> None:
         """Apply a membership update from a peer if it is plausible and newer than the stored
         record.
         """
@@ -205,9 +205,9 @@ class Membership:
         if old is claim or (old == claim and claim.state is ALIVE):
             return  # Most claims in a push/pull are unchanged.
         if claim.name == self.me:
-            self._on_claim_about_self(claim, teller)
+            self._on_claim_about_self(claim, sender)
         elif old is None:
-            self._add_member(claim, via, teller)
+            self._add_member(claim, via, sender)
         else:
             if via == "pushpull" and claim.state is MemberState.DEAD:
                 claim = replace(claim, state=MemberState.SUSPECT)
@@ -215,7 +215,7 @@ class Membership:
             if order > known:
                 epoch_ok = claim.epoch == old.epoch or self._is_epoch_plausible(claim)
                 if epoch_ok and self._may_replace(claim, old):
-                    self._apply(claim, via, teller)
+                    self._apply(claim, via, sender)
             elif order == known and claim.state is SUSPECT and claim.accuser:
                 self._confirm(claim)
 
@@ -346,10 +346,10 @@ class Membership:
             kind="forgotten" if claim.forgotten else "newer-disk",
         )
 
-    def halt_as_older_copy(self, teller: NodeId) -> None:
+    def halt_as_older_copy(self, sender: NodeId) -> None:
         """Halt this node because a peer has shown that its data directory is an older copy."""
         self._out.halt(
-            f"{self.me}'s data directory is an older copy than the one that {teller} has "
+            f"{self.me}'s data directory is an older copy than the one that {sender} has "
             "seen. It lacks acknowledged writes and could bring back deleted keys. Start "
             f"{self.me} with its most recent data directory, or with an empty one that the "
             "other nodes will refill" + (", or add --restored" if self.founders.names else ""),
@@ -509,12 +509,14 @@ class Membership:
         self._announce(replace(own, incarnation=own.incarnation + 1, draining=on))
         self.on_ring_changed()
 
-    def move(self, gossip: Address, window: Address) -> None:
+    def move(self, gossip: Address, http_address: Address) -> None:
         """Announce new gossip and HTTP addresses for this node."""
         own = self.own
-        if (own.gossip, own.window) == (gossip, window) or self.leaving:
+        if (own.gossip, own.window) == (gossip, http_address) or self.leaving:
             return
-        self._announce(replace(own, incarnation=own.incarnation + 1, gossip=gossip, window=window))
+        self._announce(
+            replace(own, incarnation=own.incarnation + 1, gossip=gossip, window=http_address)
+        )
 
     def leave(self, *, drained: bool = False) -> None:
         """Announce that this node has left the cluster.

@@ -43,7 +43,7 @@ class Probe(Struct):
     started: int
     cause: tuple[FactId, ...] = ()
     """The latest fact about this probe, which is either the ping or its timeout."""
-    asked: int = 0
+    responses_expected: int = 0
     """Number of members that are expected to respond with an ack or a nack."""
     nacked: set[NodeId] = field(default_factory=set[NodeId])
     """The members that responded with a nack."""
@@ -52,7 +52,7 @@ class Probe(Struct):
 class ProxyPing(Struct):
     """A ping that this node sent on behalf of another node."""
 
-    asker: NodeId
+    requester: NodeId
     number: int
     """The requesting node's number for the probe."""
     target: NodeId
@@ -189,9 +189,9 @@ class Prober:
             self._send_to_requester(proxied, Nack(proxied.number, proxied.target))
 
     def _send_to_requester(self, proxied: ProxyPing, response: Ack | Nack) -> None:
-        if proxied.asker in self._members.claims:
-            address = self._members.address(proxied.asker)
-            self._out.send(proxied.asker, address, "datagram", response, about=proxied.target)
+        if proxied.requester in self._members.claims:
+            address = self._members.address(proxied.requester)
+            self._out.send(proxied.requester, address, "datagram", response, about=proxied.target)
 
     def on_ack(self, ack: Ack, sender: NodeId) -> None:
         """Handle the response to a ping, and complete the probe. If the ping was sent on behalf of
@@ -240,7 +240,7 @@ class Prober:
         helpers = [n for n in self._members.others(MemberState.ALIVE) if n != probe.target]
         count = min(self._config.indirect_probes, len(helpers))
         selected = tuple(self._rng.sample(helpers, count))
-        probe.asked = count if self._config.nacks else 0
+        probe.responses_expected = count if self._config.nacks else 0
         waited_us = self._out.now - probe.started
         missed = self._out.emit(ProbeMissed(probe.target, waited_us, selected), probe.cause)
         probe.cause = (missed.id,)
@@ -280,10 +280,10 @@ class Prober:
         The score is unchanged if every peer that was asked to help reported a failure too, because
         that shows that this node's network works.
         """
-        if not probe.asked:
+        if not probe.responses_expected:
             self._health.change(+1, "failed")
-        elif len(probe.nacked) < probe.asked:
-            self._health.change(probe.asked - len(probe.nacked), "unheard")
+        elif len(probe.nacked) < probe.responses_expected:
+            self._health.change(probe.responses_expected - len(probe.nacked), "unheard")
 
     # --- gossip -------------------------------------------------------------------------------
 

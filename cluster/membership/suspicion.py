@@ -40,26 +40,34 @@ REFUSAL_VALID_US = 3 * SECOND
 
 
 def suspicion_timeout_us(
-    config: MembershipConfig, evidence: SuspicionEvidence, confirmed: int, others: int, members: int
+    config: MembershipConfig,
+    evidence: SuspicionEvidence,
+    confirmations: int,
+    others: int,
+    cluster_size: int,
 ) -> int:
     """Return the time from the start of a suspicion until the suspect is declared dead, in
     microseconds.
 
     The formula is `max - (max - min) * log(C + 1) / log(K + 1)`, as in memberlist's suspicion.go. C
-    is `confirmed`. K is the configured number of confirmations, or `others` if fewer members could
+    is `confirmations`. K is the configured number of confirmations, or `others` if fewer members could
     confirm. The result is multiplied by `max(1, log10(members))`.
     """
-    scale = max(1.0, log10(max(1, members)))
+    scale = max(1.0, log10(max(1, cluster_size)))
     if evidence == "refused":
         unconfirmed_us, confirmed_us = config.crash_suspicion_us, config.crash_confirmed_us
         return int(
-            (min(unconfirmed_us, confirmed_us) if confirmed and confirmed_us else unconfirmed_us)
+            (
+                min(unconfirmed_us, confirmed_us)
+                if confirmations and confirmed_us
+                else unconfirmed_us
+            )
             * scale
         )
     k = min(config.suspicion_confirmations, others)
     if k < 1 or config.suspicion == "fixed":
         return int(config.suspicion_min_us * scale)
-    share = min(1.0, log(confirmed + 1) / log(k + 1))
+    share = min(1.0, log(confirmations + 1) / log(k + 1))
     span = config.suspicion_max_us - config.suspicion_min_us
     return int((config.suspicion_max_us - int(span * share)) * scale)
 
@@ -143,11 +151,11 @@ class Suspicions:
         )
         return True
 
-    def extend(self, name: NodeId, us: int) -> None:
-        """Set a suspicion's deadline to `us` microseconds from now, after this node was paused."""
+    def extend(self, name: NodeId, delay_us: int) -> None:
+        """Set a suspicion's deadline to `delay_us` microseconds from now, after this node was paused."""
         suspicion = self._active.get(name)
         if suspicion is not None:
-            suspicion.deadline = self._out.now + us
+            suspicion.deadline = self._out.now + delay_us
             self._out.set_timer(("suspect", name), suspicion.deadline)
 
     def _shorten_deadline(self, name: NodeId, suspicion: _Suspicion) -> None:
@@ -204,12 +212,12 @@ class LocalHealth:
         self._config = config
         self.score = 0
 
-    def change(self, by: int, why: HealthReason) -> None:
-        """Add `by` to the score, within its limits, and report any change."""
+    def change(self, delta: int, reason: HealthReason) -> None:
+        """Add `delta` to the score, within its limits, and report any change."""
         old = self.score
-        self.score = max(0, min(self._config.health_max, old + by))
+        self.score = max(0, min(self._config.health_max, old + delta))
         if self.score != old:
-            self._out.emit(HealthChanged(old, self.score, why))
+            self._out.emit(HealthChanged(old, self.score, reason))
 
     def record_timer_lag(self, lag_us: int) -> None:
         """Mark this node as less healthy if its timers fire too late.

@@ -25,10 +25,10 @@ class Inlet:
         """Number of the current link, or 0 if no link has been opened."""
         self.epoch = 0
         """The sender's boot epoch when the link was opened."""
-        self.asked = 0
-        self.got = 0
+        self.requested = 0
+        self.received = 0
         """Number of items received on the current link."""
-        self.had = 0
+        self.received_total = 0
         """Number of items received on all links since the sender started."""
         self.broken = False
         """Whether the link has failed. The next periodic check opens a new one."""
@@ -43,15 +43,15 @@ class Inlet:
         arrive on the previous link are ignored.
         """
         if epoch != self.epoch:
-            self.had = 0
+            self.received_total = 0
         self.link, self.epoch, self.broken = link, epoch, False
-        self.asked = self.got = self._sent = self._floor = 0
+        self.requested = self.received = self._sent = self._floor = 0
         self._stuck_at = -1
         self._early.clear()
 
     @property
     def outstanding_demand(self) -> int:
-        return self.asked - self.got
+        return self.requested - self.received
 
     def take(self, link: int, batch: int, sent: int, count: int) -> bool:
         """Record a batch of `count` items. Return False if it must be ignored, for example as a
@@ -69,20 +69,20 @@ class Inlet:
         while self._floor + 1 in self._early:
             self._floor += 1
             self._early.discard(self._floor)
-        self.got += count
-        self.had += count
+        self.received += count
+        self.received_total += count
         return True
 
     def stuck(self) -> bool:
         """Return whether the link appears to be stuck. It is stuck if some sent items haven't
         arrived, and no item has arrived since the previous call.
         """
-        if self._sent <= self.got:
+        if self._sent <= self.received:
             self._stuck_at = -1
             return False
-        if self._stuck_at == self.got:
+        if self._stuck_at == self.received:
             return True
-        self._stuck_at = self.got
+        self._stuck_at = self.received
         return False
 
 
@@ -94,10 +94,10 @@ class Outlet:
         """Processed items that haven't been sent. A stage only processes requested items, so items
         remain here only if their link ended during processing.
         """
-        self.life = 0
+        self.receiver_epoch = 0
         """Boot epoch of the receiver, or 0 if it has never requested items."""
         self.link = 0
-        self.asked = 0
+        self.requested = 0
         self.sent = 0
         """Number of items sent on the current link."""
         self.batch = 0
@@ -119,38 +119,38 @@ class Outlet:
         return self._lost_earlier_boots + self._lost_this_boot
 
     @property
-    def room(self) -> int:
+    def capacity(self) -> int:
         """The number of additional items that this stage may start processing. It is limited by how
         many items the next stage has requested.
         """
         if not self.open or self.closed:
             return 0
-        return max(0, self.asked - self.sent - len(self.pending))
+        return max(0, self.requested - self.sent - len(self.pending))
 
     @property
     def unconfirmed(self) -> int:
         """The number of sent items that are neither confirmed by the receiver nor counted as lost."""
         return max(0, self.total - self._lost_this_boot - self._received)
 
-    def apply_demand(self, ask: FlowDemand, life: int) -> bool:
+    def apply_demand(self, demand: FlowDemand, receiver_epoch: int) -> bool:
         """Apply a demand message from the receiver. Return False if its link is outdated or closed."""
-        if (life, ask.link) < (self.life, self.link):
+        if (receiver_epoch, demand.link) < (self.receiver_epoch, self.link):
             return False
-        if (life, ask.link) > (self.life, self.link):
-            if life > self.life:
+        if (receiver_epoch, demand.link) > (self.receiver_epoch, self.link):
+            if receiver_epoch > self.receiver_epoch:
                 self._lost_earlier_boots += self.total - self._settled
                 self.total = self._received = self._settled = self._lost_this_boot = 0
             else:
-                self._lost_this_boot = self.total - min(ask.had, self.total)
-            self.life, self.link = life, ask.link
-            self.asked = self.sent = self.batch = 0
+                self._lost_this_boot = self.total - min(demand.had, self.total)
+            self.receiver_epoch, self.link = receiver_epoch, demand.link
+            self.requested = self.sent = self.batch = 0
             self.closed = False
         if self.closed:
             return False
         self.open = True
-        self.asked = max(self.asked, ask.asked)
-        self._received = max(self._received, min(ask.had, self.total))
-        self._settled = max(self._settled, min(ask.settled, self.total))
+        self.requested = max(self.requested, demand.asked)
+        self._received = max(self._received, min(demand.had, self.total))
+        self._settled = max(self._settled, min(demand.settled, self.total))
         return True
 
     def cut(self) -> None:
@@ -166,8 +166,8 @@ class Outlet:
 
     def batches(self, items_max: int) -> Iterator[tuple[FlowItem, ...]]:
         """Remove the items that may be sent now, and yield them in batches of up to `items_max`."""
-        while self.pending and self.open and not self.closed and self.sent < self.asked:
-            count = min(len(self.pending), self.asked - self.sent, items_max)
+        while self.pending and self.open and not self.closed and self.sent < self.requested:
+            count = min(len(self.pending), self.requested - self.sent, items_max)
             items = tuple(self.pending.popleft() for _ in range(count))
             self.sent += count
             self.total += count

@@ -171,9 +171,9 @@ class Pipelines:
 
     # --- messages between stages --------------------------------------------------------------
 
-    def on_demand(self, ask: FlowDemand, sender: NodeId, life: int) -> None:
+    def on_demand(self, demand: FlowDemand, sender: NodeId, sender_epoch: int) -> None:
         """Handle a request for items from a downstream stage."""
-        self._apply_demand(ask, sender, life)
+        self._apply_demand(demand, sender, sender_epoch)
         self._run_stages()
 
     def on_items(self, body: FlowItems, sender: NodeId) -> None:
@@ -222,8 +222,8 @@ class Pipelines:
 
     # --- scheduling ---------------------------------------------------------------------------
 
-    def wake(self, what: str) -> None:
-        if what == RUN_TIMER[1]:
+    def wake(self, timer: str) -> None:
+        if timer == RUN_TIMER[1]:
             self._due = None
             self._run_stages()
         else:
@@ -275,7 +275,7 @@ class Pipelines:
         elif not inlet.broken:
             additional = stage.demand_to_send()
             if additional > 0:
-                inlet.asked += additional
+                inlet.requested += additional
                 self._send_demand(stage)
 
     def _open_link(self, stage: PipelineStage) -> None:
@@ -285,7 +285,7 @@ class Pipelines:
             return
         self._links += 1
         inlet.renew(self._out.numbers + self._links, claim.epoch)
-        inlet.asked = stage.demand_to_send()
+        inlet.requested = stage.demand_to_send()
         self._send_demand(stage)
 
     def _live_claim(self, name: NodeId) -> Claim | None:
@@ -304,8 +304,8 @@ class Pipelines:
             stage.index - 1,
             inlet.epoch,
             inlet.link,
-            inlet.asked,
-            inlet.had,
+            inlet.requested,
+            inlet.received_total,
             stage.settled,
         )
         self._deliver(stage.node(-1), demand)

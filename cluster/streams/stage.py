@@ -42,14 +42,14 @@ class PipelineStage:
         self.worker = shared or own
         """Name of the stage's worker. Only the names of unshared workers contain a slash."""
         self.queue: deque[WaitingItem] = deque()
-        self.in_work = 0
+        self.in_progress = 0
         self.inlet = Inlet(config) if index else None
         self.outlet = Outlet() if index + 1 < len(spec.stages) else None
         self.source: ArrivalSource | None = None
         if not index:
             self.source = ArrivalSource(self.spec.rate_per_s, now, spec.lasting_us)
         self.bucket = TokenBucket(self.spec.limit_per_s, config, now)
-        self.clear_since = now
+        self.ready_since = now
         """Time since which the downstream stage has been ready for an item."""
         self._downstream_ready = self.outlet is None
         self.entered = self.left = self.refused = 0
@@ -77,7 +77,7 @@ class PipelineStage:
     def held(self) -> int:
         """The number of items in the stage that are queued, in progress or waiting to be sent."""
         pending = len(self.outlet.pending) if self.outlet is not None else 0
-        return len(self.queue) + self.in_work + pending
+        return len(self.queue) + self.in_progress + pending
 
     # --- incoming items ----------------------------------------------------------------------
 
@@ -90,7 +90,9 @@ class PipelineStage:
             return
         count = min(source.waiting(now), self._config.arrivals_max)
         if self.uses_demand:
-            capacity = min(outlet.room - len(self.queue) - self.in_work, self.limit - self.held)
+            capacity = min(
+                outlet.capacity - len(self.queue) - self.in_progress, self.limit - self.held
+            )
             count = min(count, max(0, capacity))
         for number in range(source.taken + 1, source.taken + count + 1):
             since = now if self.uses_demand else source.arrival_time(number)
@@ -104,7 +106,7 @@ class PipelineStage:
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
             return None
-        if self.uses_demand and outlet.room <= len(self.queue) + self.in_work:
+        if self.uses_demand and outlet.capacity <= len(self.queue) + self.in_progress:
             return None
         return source.next_at()
 
@@ -123,14 +125,14 @@ class PipelineStage:
         if inlet is None:
             return 0
         if not self.uses_demand:
-            return NO_LIMIT - inlet.asked
+            return NO_LIMIT - inlet.requested
         capacity = spec.max_demand - inlet.outstanding_demand - self.held
         return capacity if capacity >= spec.max_demand - spec.low else 0
 
     @property
     def settled(self) -> int:
         """The number of received items that are no longer in this stage."""
-        had = self.inlet.had if self.inlet is not None else 0
+        had = self.inlet.received_total if self.inlet is not None else 0
         return had - min(had, self.held)
 
     # --- processing --------------------------------------------------------------------------
@@ -139,19 +141,19 @@ class PipelineStage:
         """Return whether the downstream stage can accept another item, and record when it became
         ready.
         """
-        ready = self.outlet is None or self.outlet.room > self.in_work
+        ready = self.outlet is None or self.outlet.capacity > self.in_progress
         if ready and not self._downstream_ready:
-            self.clear_since = now
+            self.ready_since = now
         self._downstream_ready = ready
         return ready
 
     def begin(self, at: int) -> WaitingItem:
         self.bucket.take(at)
-        self.in_work += 1
+        self.in_progress += 1
         return self.queue.popleft()
 
     def finish(self, item: WaitingItem, at: int) -> None:
-        self.in_work -= 1
+        self.in_progress -= 1
         age = item.age_us + max(0, at - item.since)
         if self.outlet is not None:
             self.outlet.pending.append(FlowItem(item.number, age))
@@ -192,7 +194,7 @@ class PipelineStage:
             waiting=source.waiting(now) if source is not None else 0,
             waited_us=source.waited_us(now) if source is not None else 0,
             asked=inlet.outstanding_demand if inlet is not None and self.uses_demand else 0,
-            granted=max(0, outlet.asked - outlet.sent)
+            granted=max(0, outlet.requested - outlet.sent)
             if outlet is not None and self.uses_demand
             else 0,
             p50_us=ages[(len(ages) - 1) // 2] if ages else 0,
@@ -250,7 +252,7 @@ class StageWorker:
         for position, stage in enumerate(self.stages):
             if stage.queue and stage.is_downstream_ready(now):
                 since = stage.queue[0].since
-                start = max(earliest, since, stage.clear_since, stage.bucket.ready_at())
+                start = max(earliest, since, stage.ready_since, stage.bucket.ready_at())
                 rank = (start, since, position)
                 best = rank if best is None or rank < best else best
         return (best[0], self.stages[best[2]]) if best is not None else None

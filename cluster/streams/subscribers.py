@@ -77,7 +77,7 @@ class BroadcastTracing:
         return now if self._publish_budget.take(now, 0 if client else self._reserve) else 0
 
     def report_arrival(
-        self, item: BroadcastItem, sender: NodeId, subscribers: int, *, mended: bool
+        self, item: BroadcastItem, sender: NodeId, subscribers: int, *, repaired: bool
     ) -> None:
         """Report the publication or the first arrival of a message, if the message is traced."""
         out = self._out
@@ -97,20 +97,26 @@ class BroadcastTracing:
                     hops=item.hops,
                     subscribers=subscribers,
                     took_us=max(0, out.now - item.traced_at),
-                    mended=mended,
+                    mended=repaired,
                 )
             )
 
-    def report_scatter(self, topic: str, size: int, apart: Mapping[NodeId, int]) -> None:
+    def report_scatter(
+        self, topic: str, size: int, subscribers_by_node: Mapping[NodeId, int]
+    ) -> None:
         """Emit a trace event for a message that was sent separately to each subscriber. The event
         is skipped if tracing has reached its rate limit.
 
-        `apart` is the number of subscribers on each node.
+        `subscribers_by_node` is the number of subscribers on each node.
         """
         out = self._out
         if self.mark(client=True):
-            others = {node: count for node, count in sorted(apart.items()) if node != out.name}
-            local_count = apart.get(out.name, 0)
+            others = {
+                node: count
+                for node, count in sorted(subscribers_by_node.items())
+                if node != out.name
+            }
+            local_count = subscribers_by_node.get(out.name, 0)
             out.emit(TopicPublished(format_topic(topic), 0, size, local_count, others))
 
 
@@ -209,22 +215,22 @@ class Subscribers:
             self._out.deliver_to_listeners(item, body.subscriber)
 
     def send_to_each(
-        self, topic: str, payload: bytes, apart: Mapping[NodeId, int]
+        self, topic: str, payload: bytes, subscribers_by_node: Mapping[NodeId, int]
     ) -> Refusal | None:
-        """Send a separate copy of a message to each subscriber. `apart` is each member's subscriber
+        """Send a separate copy of a message to each subscriber. `subscribers_by_node` is each member's subscriber
         count.
         """
         config, out = self._config, self._out
-        if sum(max(0, count) for count in apart.values()) > config.subscribers_max:
+        if sum(max(0, count) for count in subscribers_by_node.values()) > config.subscribers_max:
             limit = (
                 "not published: a message can be sent separately to at most "
                 f"{config.subscribers_max} subscribers"
             )
             return Refusal(413, "too many subscribers", limit)
         out.published += 1
-        self._tracing.report_scatter(topic, len(payload), apart)
-        for node in sorted(apart):
-            for subscriber in range(1, apart[node] + 1):
+        self._tracing.report_scatter(topic, len(payload), subscribers_by_node)
+        for node in sorted(subscribers_by_node):
+            for subscriber in range(1, subscribers_by_node[node] + 1):
                 body = SubscriberMessage(topic, subscriber, payload)
                 if node == out.name:
                     self.on_deliver(body, node, out.epoch)
@@ -241,7 +247,7 @@ class _PendingCensus(Struct):
     be sent separately to each subscriber.
     """
 
-    asker: RequestId
+    request_id: RequestId
     command: ScatterCommand
     due: int
     waiting: list[NodeId]
@@ -267,7 +273,7 @@ class SubscriberCensus:
         self._pending: dict[int, _PendingCensus] = {}
         self._number = out.numbers
 
-    def scatter(self, asker: RequestId, command: ScatterCommand) -> None:
+    def scatter(self, request_id: RequestId, command: ScatterCommand) -> None:
         """Query the subscriber counts, and send the message once all members respond or the query
         times out.
         """
@@ -276,14 +282,14 @@ class SubscriberCensus:
                 f"not published: {self._config.censuses_max} other messages are already waiting "
                 "for subscriber counts"
             )
-            self._out.reply(asker, Refusal(503, "overload", limit))
+            self._out.reply(request_id, Refusal(503, "overload", limit))
             return
         self._number += 1
         others = sorted(self._members.others(MemberState.SUSPECT))
         local_count = self._subscribers.count(command.topic)
         due = self._out.now + self._config.census_timeout_us
         counts = {self._out.name: local_count} if local_count else {}
-        self._pending[self._number] = _PendingCensus(asker, command, due, others, counts)
+        self._pending[self._number] = _PendingCensus(request_id, command, due, others, counts)
         for member in others:
             request = SubscribersAsk(self._number, command.topic)
             self._out.send(member, self._members.address(member), "stream", request)
@@ -318,4 +324,4 @@ class SubscriberCensus:
         census = self._pending.pop(number)
         command, counts = census.command, dict(sorted(census.found.items()))
         refusal = self._subscribers.send_to_each(command.topic, command.payload, counts)
-        self._out.reply(census.asker, refusal or ScatterResult(counts, tuple(census.waiting)))
+        self._out.reply(census.request_id, refusal or ScatterResult(counts, tuple(census.waiting)))

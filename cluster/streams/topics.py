@@ -79,7 +79,7 @@ class KeptMessage(Struct, frozen=True):
     """A retained message and the time at which it reached this node."""
 
     item: BroadcastItem
-    learned: int
+    received_at: int
 
 
 class OriginStream(Struct):
@@ -117,7 +117,7 @@ class OriginStream(Struct):
         self.above.add(number)
         self._advance_floor()
 
-    def give_up(self, upto: int) -> int:
+    def skip_to(self, upto: int) -> int:
         """Stop waiting for messages up to the number `upto`, and return how many of them were
         missed.
         """
@@ -234,7 +234,7 @@ class MessageLog:
             numbers = span if len(span) <= len(stream.kept) else sorted(stream.kept)
             for number in numbers:
                 kept = stream.kept.get(number)
-                if kept is None or number <= floor or number in above or kept.learned > before:
+                if kept is None or number <= floor or number in above or kept.received_at > before:
                     continue
                 yield kept.item
 
@@ -271,7 +271,7 @@ class MessageLog:
         key = (head.origin, head.epoch)
         stream = self._streams.get(key)
         if stream is not None:
-            return stream.give_up(head.floor)
+            return stream.skip_to(head.floor)
         if self._reserve_stream():
             self._streams[key] = OriginStream(floor=head.floor, forgotten=head.floor)
         return 0
@@ -317,8 +317,8 @@ class Topics:
         period = self._config.exchange_period_us
         return period - period // 8 + self._rng.randint(0, period // 4)
 
-    def wake(self, what: str) -> None:
-        match what:
+    def wake(self, timer: str) -> None:
+        match timer:
             case "flush":
                 self.flush()
             case "census":
@@ -328,13 +328,13 @@ class Topics:
 
     # --- requests -----------------------------------------------------------------------------
 
-    def request(self, asker: RequestId, request: BroadcastRequest) -> None:
+    def request(self, request_id: RequestId, request: BroadcastRequest) -> None:
         if not isinstance(request, ScatterCommand):
-            self._out.reply(asker, self._handle_request(request))
+            self._out.reply(request_id, self._handle_request(request))
         elif refusal := self._validate(request.topic, request.payload):
-            self._out.reply(asker, refusal)
+            self._out.reply(request_id, refusal)
         else:
-            self.census.scatter(asker, request)
+            self.census.scatter(request_id, request)
 
     def _handle_request(
         self,
@@ -408,13 +408,13 @@ class Topics:
         if new_items:
             self._push(new_items, sender)
             if body.more:
-                self._send_digest(sender, answer=True)
+                self._send_digest(sender, is_reply=True)
 
     def _accept_item(self, item: BroadcastItem, sender: NodeId, *, repaired: bool = False) -> bool:
         if not self.ledger.learn(item, self._out.now):
             return False
         subscribers = self.subscribers.deliver_broadcast(item)
-        self._tracing.report_arrival(item, sender, subscribers, mended=repaired)
+        self._tracing.report_arrival(item, sender, subscribers, repaired=repaired)
         if not self._exchange_started:
             self._exchange_started = True
             self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period())
@@ -501,10 +501,10 @@ class Topics:
         if dead and (not others or self._exchanges % self._config.exchange_gone_every == 0):
             others = dead
         if others:
-            self._send_digest(self._rng.choice(others), answer=False)
+            self._send_digest(self._rng.choice(others), is_reply=False)
 
-    def _send_digest(self, to: NodeId, *, answer: bool) -> None:
-        self._send(to, BroadcastDigest(self.ledger.heads(), answer))
+    def _send_digest(self, to: NodeId, *, is_reply: bool) -> None:
+        self._send(to, BroadcastDigest(self.ledger.heads(), is_reply))
 
     def on_digest(self, body: BroadcastDigest, sender: NodeId) -> None:
         """Send a peer the messages that it is missing according to its digest. If this node is
@@ -525,4 +525,4 @@ class Topics:
         if items or gone:
             self._send(sender, BroadcastItems(tuple(items), gone, more, mended=True))
         if not body.answer and self.ledger.lacks(body.heads):
-            self._send_digest(sender, answer=True)
+            self._send_digest(sender, is_reply=True)

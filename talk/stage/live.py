@@ -253,7 +253,7 @@ class LiveBackend:
                 await demo.lab.wait_for_hint_delivery()
                 audit = await demo.audit(AUDITED_MAX)
                 await asyncio.sleep(COUNTED_S)  # The result arrives with the next workload report.
-                return f"read {audit.asked:,} acknowledged answers back"
+                return f"read {audit.checked:,} acknowledged answers back"
             case verb, (room, *options) if verb in ("fill", "count", "crash"):
                 return await self._perform_room_action(demo, verb, room, *options)
             case verb, _:

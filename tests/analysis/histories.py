@@ -15,17 +15,19 @@ from cluster.values.members import NodeId
 def write(
     value: str, invoked: int, ended: int = 0, *, key: str = "k", saw: tuple[int, ...] = ()
 ) -> ClientOperation:
-    return ClientOperation(0, 0, "write", key, invoked, ended, outcome(ended), value, saw=saw)
+    return ClientOperation(
+        0, 0, "write", key, invoked, ended, outcome(ended), value, dependencies=saw
+    )
 
 
 def delete(
     invoked: int, ended: int = 0, *, key: str = "k", saw: tuple[int, ...] = ()
 ) -> ClientOperation:
-    return ClientOperation(0, 0, "delete", key, invoked, ended, outcome(ended), saw=saw)
+    return ClientOperation(0, 0, "delete", key, invoked, ended, outcome(ended), dependencies=saw)
 
 
 def read(invoked: int, ended: int, *told: str, key: str = "k") -> ClientOperation:
-    return ClientOperation(0, 0, "read", key, invoked, ended, outcome(ended), told=told)
+    return ClientOperation(0, 0, "read", key, invoked, ended, outcome(ended), read_values=told)
 
 
 def count(amount: int, invoked: int, ended: int = 0, *, key: str = "c") -> ClientOperation:
@@ -39,7 +41,7 @@ def refused(op: ClientOperation) -> ClientOperation:
 
 def twice(op: ClientOperation) -> ClientOperation:
     """Mark an operation as retried after an attempt that might still be applied."""
-    return replace(op, again=True)
+    return replace(op, retried=True)
 
 
 def outcome(ended: int) -> OperationOutcome:

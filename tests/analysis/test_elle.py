@@ -142,7 +142,9 @@ def test_export_keeps_processes_sequential_and_preserves_real_time_order(seed: i
         for i in range(60)
     ]
     spans = [
-        OpInterval(s.f, s.key, s.asked, s.told, s.begun, s.ended, rng.choice(("ok", "ok", "info")))
+        OpInterval(
+            s.f, s.key, s.argument, s.result, s.invoked, s.ended, rng.choice(("ok", "ok", "info"))
+        )
         for s in spans
     ]
     history = history_of(spans)
@@ -161,8 +163,8 @@ def test_export_keeps_processes_sequential_and_preserves_real_time_order(seed: i
     place = {(op.value, op.kind == "invoke"): op.index for op in history}
     for a in spans:
         for b in spans:
-            after = a.ended is not None and b.begun > a.ended
-            assert (place[b.asked, True] > place[a.asked, False]) is after or a is b
+            after = a.ended is not None and b.invoked > a.ended
+            assert (place[b.argument, True] > place[a.argument, False]) is after or a is b
 
 
 def test_each_invocation_is_paired_with_its_completion() -> None:

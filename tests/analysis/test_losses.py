@@ -12,24 +12,26 @@ from cluster.analysis.measures import measure
 from tests.analysis.histories import count, delete, read, refused, story, twice, write
 
 
-def book(*operations: ClientOperation, siblings: bool = False, complete: bool = True) -> KeyHistory:
+def key_history(
+    *operations: ClientOperation, siblings: bool = False, complete: bool = True
+) -> KeyHistory:
     return KeyHistory(story(*operations), siblings=siblings, complete=complete)
 
 
 def lost(*operations: ClientOperation, found: tuple[str, ...], siblings: bool = False) -> list[str]:
-    losses = book(*operations, siblings=siblings).lost(found)
+    losses = key_history(*operations, siblings=siblings).lost(found)
     return [loss.write.value or "delete" for loss in losses]
 
 
 def stale(*operations: ClientOperation, siblings: bool = False) -> list[tuple[int, str]]:
     return [
         (s.read.number, s.missed.value or "delete")
-        for s in book(*operations, siblings=siblings).stale()
+        for s in key_history(*operations, siblings=siblings).stale()
     ]
 
 
 def test_unwritten_final_value_is_reported_for_a_key_without_responses() -> None:
-    asked = book(read(0, 0, key="mute"))
+    asked = key_history(read(0, 0, key="mute"))
     assert asked.unexplained_values(()) == []
     assert [(each.key, each.value) for each in asked.unexplained_values(("x",))] == [("mute", "x")]
 
@@ -175,7 +177,7 @@ def test_failed_read_is_not_checked() -> None:
 
 
 def test_unwritten_or_rejected_value_is_unexplained() -> None:
-    made = book(refused(write("a", 0, 10)), read(20, 30, "a"), read(20, 30, "x"))
+    made = key_history(refused(write("a", 0, 10)), read(20, 30, "a"), read(20, 30, "x"))
     assert [(n.value, n.code) for n in made.unexplained_values(("y",))] == [
         ("a", "write-rejected"),
         ("x", "never-written"),
@@ -184,16 +186,16 @@ def test_unwritten_or_rejected_value_is_unexplained() -> None:
 
 
 def test_value_read_before_its_write_begins_is_unexplained() -> None:
-    made = book(read(0, 10, "a"), write("a", 20, 30))
+    made = key_history(read(0, 10, "a"), write("a", 20, 30))
     assert [n.code for n in made.unexplained_values(None)] == ["written-later"]
 
 
 def test_incomplete_history_reports_no_anomalies_for_unknown_values() -> None:
     ops = write("a", 0, 10), read(20, 30, "older")
-    assert not book(*ops, complete=False).unexplained_values(("older",))
-    assert not book(*ops, complete=False).stale()
-    assert not book(*ops, complete=False).lost(("older",))
-    assert book(*ops).stale()
+    assert not key_history(*ops, complete=False).unexplained_values(("older",))
+    assert not key_history(*ops, complete=False).stale()
+    assert not key_history(*ops, complete=False).lost(("older",))
+    assert key_history(*ops).stale()
 
 
 def test_counter_deficit_excludes_updates_with_unknown_outcomes() -> None:
@@ -213,7 +215,7 @@ def test_unreadable_key_is_counted_as_unread_and_not_as_lost() -> None:
 
 def test_key_with_only_failed_reads_has_no_anomalies() -> None:
     made = measure(RunHistory(story(refused(read(0, 10))), final={"k": ()}))
-    assert (made.acknowledged, made.reads, made.nowhere_count) == (0, 0, 0)
+    assert (made.acknowledged, made.reads, made.unexplained_count) == (0, 0, 0)
 
 
 def test_counters_and_sets_are_not_checked_as_registers() -> None:
@@ -222,7 +224,7 @@ def test_counters_and_sets_are_not_checked_as_registers() -> None:
             story(count(5, 0, 10), read(20, 30, "5", key="c")), totals={"c": 2}, final={"c": ()}
         )
     )
-    assert (made.counts_missing, made.lost_count, made.nowhere_count) == (3, 0, 0)
+    assert (made.counts_missing, made.lost_count, made.unexplained_count) == (3, 0, 0)
 
 
 # --- properties --------------------------------------------------------------------------------
@@ -248,7 +250,7 @@ def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 
 
 def precedes(a: ClientOperation, b: ClientOperation) -> bool:
-    return a.surely_over < b.invoked
+    return a.applied_by < b.invoked
 
 
 @given(histories(), st.sampled_from([(), ("v0",), ("v1",), ("v2", "v3")]))
@@ -281,14 +283,18 @@ def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
         for r in operations
         if r.kind == "read"
         and r.outcome == "ok"
-        and any(w.ended < r.invoked and not accounts(r.told, w, r.ended) for w in acknowledged)
+        and any(
+            w.ended < r.invoked and not accounts(r.read_values, w, r.ended) for w in acknowledged
+        )
     ]
     assert sorted(s.read.number for s in made.stale()) == sorted(stale_reads)
 
 
 @pytest.mark.wording
 def test_wording_of_unexplained_values() -> None:
-    history = book(refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50))
+    history = key_history(
+        refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50)
+    )
     assert {value.code: value.why for value in history.unexplained_values(None)} == {
         "write-rejected": "its write was rejected",
         "written-later": "its write began later",

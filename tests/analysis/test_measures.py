@@ -21,7 +21,7 @@ from tests.analysis.histories import read, refused, story, write
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
-def judged(
+def check_history(
     *operations: ClientOperation, within_us: int = 0, began: int = 0, until: int = 0
 ) -> Measures:
     return measure(RunHistory(story(*operations), began=began, until=until), 100, within_us)
@@ -31,7 +31,9 @@ def judged(
 
 
 def test_operations_are_counted_in_the_bucket_of_their_start_time() -> None:
-    made = judged(write("a", 10, 20), refused(write("b", 50, 60)), write("c", 90), read(210, 220))
+    made = check_history(
+        write("a", 10, 20), refused(write("b", 50, 60)), write("c", 90), read(210, 220)
+    )
     assert [(b.began - made.began, b.ok, b.failed, b.maybe) for b in made.buckets] == [
         (0, 1, 1, 1),
         (100, 0, 0, 0),
@@ -42,14 +44,14 @@ def test_operations_are_counted_in_the_bucket_of_their_start_time() -> None:
 
 
 def test_empty_history_has_no_availability_figure() -> None:
-    assert judged().availability is None
-    assert judged().longest_outage.us == 0
+    assert check_history().availability is None
+    assert check_history().longest_outage.us == 0
 
 
 def test_late_response_does_not_count_as_available() -> None:
-    made = judged(write("a", 10, 20), write("b", 30, 99), within_us=50)
+    made = check_history(write("a", 10, 20), write("b", 30, 99), within_us=50)
     assert (made.total.ok, made.total.late) == (1, 1)
-    assert judged(write("b", 30, 80), within_us=50).total.late == 0
+    assert check_history(write("b", 30, 80), within_us=50).total.late == 0
 
 
 def test_buckets_are_bounded_and_the_totals_are_not() -> None:
@@ -68,7 +70,7 @@ def test_buckets_are_bounded_and_the_totals_are_not() -> None:
 
 
 def test_outage_lasts_from_the_first_attempt_after_a_success_to_the_next_success() -> None:
-    made = judged(
+    made = check_history(
         write("a", 10, 20),
         refused(write("b", 50, 60)),
         write("c", 70),
@@ -78,31 +80,33 @@ def test_outage_lasts_from_the_first_attempt_after_a_success_to_the_next_success
 
 
 def test_outage_of_a_pending_operation_starts_at_the_last_success() -> None:
-    made = judged(write("a", 5, 200), write("b", 10, 100))
+    made = check_history(write("a", 5, 200), write("b", 10, 100))
     assert made.longest_outage == Outage(100, 200)
 
 
 def test_idle_period_is_not_an_outage() -> None:
-    assert judged(write("a", 10, 20), write("b", 900, 905)).longest_outage.us == 10
+    assert check_history(write("a", 10, 20), write("b", 900, 905)).longest_outage.us == 10
 
 
 def test_unresolved_outage_lasts_until_the_end_of_the_run() -> None:
-    made = judged(write("a", 10, 20), refused(write("b", 100, 110)), until=1_000)
+    made = check_history(write("a", 10, 20), refused(write("b", 100, 110)), until=1_000)
     assert made.longest_outage == Outage(100, 1_000)
 
 
 def test_unfinished_operation_extends_the_outage_to_the_end_of_the_run() -> None:
-    assert judged(write("a", 10, 20), write("b", 100), until=1_000).longest_outage.us == 900
+    assert check_history(write("a", 10, 20), write("b", 100), until=1_000).longest_outage.us == 900
 
 
 def test_one_success_is_enough_to_end_an_outage() -> None:
-    made = judged(refused(write("a", 1, 400)), read(150, 160), refused(read(220, 300)))
+    made = check_history(refused(write("a", 1, 400)), read(150, 160), refused(read(220, 300)))
     assert made.longest_outage == Outage(160, 400)
 
 
 def test_request_that_fails_after_recovery_still_counts_towards_the_outage() -> None:
     """Requests to a paused master fail seconds after its successor has taken over."""
-    made = judged(write("a", 10, 20), refused(write("b", 100, 2_100)), write("c", 1_290, 1_300))
+    made = check_history(
+        write("a", 10, 20), refused(write("b", 100, 2_100)), write("c", 1_290, 1_300)
+    )
     assert made.longest_outage == Outage(100, 1_300)
 
 
@@ -194,18 +198,18 @@ def test_move_is_a_replica_on_a_node_that_had_none() -> None:
     before = {"a": (N1, N2), "b": (N1, N2), "c": (N1, N2), "gone": (N1,)}
     after = {"a": (N2, N1), "b": (N3, N2), "c": (N3, NodeId("n4")), "new": (N3,)}
     made = count_moves(before, after)
-    assert (made.keys, made.places, made.keys_moved, made.places_moved) == (3, 6, 2, 3)
-    assert made.needlessly == 0
+    assert (made.keys, made.replicas, made.keys_moved, made.replicas_moved) == (3, 6, 2, 3)
+    assert made.avoidable_moves == 0
     assert made.keys_share == 2 / 3
 
 
 def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
     made = count_moves({"a": (N1,), "b": (N2,)}, {"a": (N2,), "b": (N3,)})
-    assert (made.places_moved, made.needlessly) == (2, 1)
+    assert (made.replicas_moved, made.avoidable_moves) == (2, 1)
 
 
 def test_nothing_moves_without_placement_tables() -> None:
-    assert judged().moved.keys_share == 0.0
+    assert check_history().moved.keys_share == 0.0
 
 
 # --- incremental measurement and cost -------------------------------------------------------------

@@ -63,7 +63,7 @@ def test_all_timestamps_of_a_fact_are_shifted_except_unset_ones() -> None:
 
 
 def test_every_fact_type_with_a_timestamp_is_shifted() -> None:
-    """Timestamp fields are recognized by name."""
+    """The test finds the timestamp fields of each fact type by their names."""
     moments = ("at", "since", "heard", "deadline", "started_at", "oldest_at")
     for payload in EVERY:
         named = {f.name for f in inspected(payload) if f.name in moments}

@@ -32,7 +32,7 @@ async def test_shopping_list_example_survives_a_node_failure(tmp_path: Path) -> 
     file = tmp_path / "shop.py"
     file.write_text(program(), "utf-8")
     async with stage(3) as on:
-        windows = ",".join(each.window for each in on.lab.addresses())
+        windows = ",".join(each.http_address for each in on.lab.addresses())
 
         async def shop(*words: str) -> str:
             process = await asyncio.create_subprocess_exec(
@@ -81,7 +81,7 @@ async def test_room_that_prints_a_lot_or_loops_forever_does_not_block_the_node(
     lab = Lab(LabOptions(nodes=1, rooms=str(file)), LabFacts(lambda _fact: None))
     try:
         await lab.start()
-        node = LocalApiClient(lab.addresses()[0].window)
+        node = LocalApiClient(lab.addresses()[0].http_address)
         opened = await node.send("POST", "/rooms/a?act=open&behaviour=loud")
         assert opened.status == 201
         for _ in range(3):

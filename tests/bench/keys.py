@@ -91,7 +91,7 @@ async def hold(keys: int, size: int) -> Held:
             cluster="bench",
             profile="lan",
             gossip=ANY_PORT,
-            window=ANY_PORT,
+            http_address=ANY_PORT,
         )
         began = monotonic()
         node = await start_node(start, lambda _: None)

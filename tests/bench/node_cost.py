@@ -56,7 +56,7 @@ async def starts(repeats: int) -> bool:
                 cluster="bench",
                 profile="lan",
                 gossip=ANY_PORT,
-                window=ANY_PORT,
+                http_address=ANY_PORT,
             )
             begin = monotonic()
             process = await start_node(start, lambda _: None)

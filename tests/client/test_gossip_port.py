@@ -17,7 +17,7 @@ from tests.client.support import ENVIRONMENT
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 
 LARGE_VALUE = bytes(4_000_000)
-"""More than the socket buffers hold, so the client is still sending when the node responds."""
+"""A value larger than the socket buffers, so the client is still sending when the node responds."""
 
 
 class Node(NamedTuple):

@@ -1,4 +1,4 @@
-"""`inspect` on a real Redis Cluster."""
+"""Tests of `inspect` on a real Redis Cluster."""
 
 from __future__ import annotations
 

@@ -71,7 +71,8 @@ def classes_in(annotation: object) -> set[type]:
 def test_every_returned_type_is_public() -> None:
     public = {name: getattr(masterless, name) for name in masterless.__all__}
     returned: set[type] = set()
-    for owner in set(public.values()) - {masterless.Keyring}:  # Programs only construct a keyring.
+    # Programs construct a Keyring, but don't call its methods.
+    for owner in set(public.values()) - {masterless.Keyring}:
         for name, member in inspect.getmembers(owner):
             function = member.fget if isinstance(member, property) else member
             if inspect.isfunction(function) and (name[0] != "_" or name.endswith("next__")):

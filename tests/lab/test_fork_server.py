@@ -52,7 +52,7 @@ async def test_forked_node_is_a_child_process_and_outlives_the_server(tmp_path: 
         os.kill(server.pid, signal.SIGKILL)
         second.terminate()
         assert (await second.wait()).endswith(" 0")
-        third = await start("n3")  # without the server
+        third = await start("n3")  # The fork server is dead, so n3 starts without it.
         assert command_line(third.pid) != command_line(first.pid)
     finally:
         for process in running:

@@ -13,7 +13,7 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
     show = Demo(DemoOptions(nodes=2), lambda _: None)
     for _ in range(2):
         slot = show.lab.nodes.new()
-        slot.window = Address(f"{slot.name}:1")
+        slot.http_address = Address(f"{slot.name}:1")
     monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.present)
     asked: list[Address] = []
 
@@ -28,7 +28,7 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
 
 async def test_wait_for_hints_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     show = Demo(DemoOptions(nodes=1), lambda _: None)
-    monkeypatch.setattr(cluster, "HINTS_WITHIN_NS", 100_000_000)
+    monkeypatch.setattr(cluster, "HINTS_TIMEOUT_NS", 100_000_000)
     monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.present)
-    show.lab.nodes.new().window = Address("127.0.0.1:1")  # Nothing listens on this port.
+    show.lab.nodes.new().http_address = Address("127.0.0.1:1")  # Nothing listens on this port.
     assert not await show.lab.wait_for_hint_delivery()

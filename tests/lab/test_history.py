@@ -23,10 +23,15 @@ async def test_history_without_losses_reports_none() -> None:
     found = measure(evidence)
     assert found.acknowledged == workload.acknowledged
     assert found.total.ok == found.total.tried == len(evidence.operations)
-    assert (found.lost_count, found.unread, found.stale_count, found.nowhere_count) == (0, 0, 0, 0)
+    assert (found.lost_count, found.unread, found.stale_count, found.unexplained_count) == (
+        0,
+        0,
+        0,
+        0,
+    )
     assert check_linearizable(evidence.operations).result == "yes"
     assert workload.history.running.total.ok == found.total.ok
-    assert any(operation.saw for operation in evidence.operations)
+    assert any(operation.dependencies for operation in evidence.operations)
 
 
 async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
@@ -42,7 +47,7 @@ async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
     await workload.stop()
     found = measure(workload.history.to_run_history(siblings=True, until=0))
     assert sorted(loss.write.key for loss in found.lost) == sorted(audit.missing) == [lost, hidden]
-    assert [(n.key, n.value) for n in found.nowhere] == [(hidden, "junk")]
+    assert [(n.key, n.value) for n in found.unexplained] == [(hidden, "junk")]
 
 
 async def test_rejections_count_as_failed_and_unknown_outcomes_as_maybe() -> None:
@@ -71,7 +76,7 @@ async def test_write_retried_after_an_unknown_outcome_is_marked_as_repeatable() 
     written = [
         operation for operation in workload.history.operations.values() if operation.kind == "write"
     ]
-    assert {operation.again for operation in written} == {False, True}
+    assert {operation.retried for operation in written} == {False, True}
     assert {str(operation.node) for operation in written} == {"n1", "n3"}
 
 
@@ -94,7 +99,7 @@ def test_evicting_old_operations_causes_no_false_violations() -> None:
     log.final = {"k": ("a",)}
     assert [op.value for op in log.operations.values()] == ["c", ""]
     found = measure(log.to_run_history(siblings=False, until=50))
-    assert (found.lost_count, found.stale_count, found.nowhere_count) == (0, 0, 0)
+    assert (found.lost_count, found.stale_count, found.unexplained_count) == (0, 0, 0)
     assert log.running.total.ok == 4
 
 
@@ -106,4 +111,4 @@ def test_pending_operation_is_a_maybe_and_counts_toward_the_outage() -> None:
     log.end(first, "ok", 95)
     assert log.waiting_since() is None
     second = log.begin_operation("write", "k", 100, b"b", (b"a", b"from elsewhere"))
-    assert second.saw == (first.number,)
+    assert second.dependencies == (first.number,)

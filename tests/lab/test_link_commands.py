@@ -28,7 +28,7 @@ class Told:
         nodes = LabNodes(Path("/nowhere"))
         for _ in range(3):
             node = nodes.new()
-            node.window = Address(node.name)
+            node.http_address = Address(node.name)
             monkeypatch.setattr(node, "process", SimpleNamespace(paused=False))
         monkeypatch.setattr(links, "_fault", self._fault)
         self.links = LabLinks(nodes, LabFacts(lambda _fact: None), UndoStack())

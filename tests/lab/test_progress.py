@@ -1,4 +1,4 @@
-"""A wait for the local cluster lasts as long as data moves, and no longer."""
+"""Tests that a wait for the local cluster times out only after data transfers have stalled."""
 
 from __future__ import annotations
 
@@ -61,5 +61,5 @@ async def test_wait_continues_only_during_progress(
     lab = cluster.Lab(cluster.LabOptions(nodes=1), LabFacts(lambda _fact: None))
     node = lab.nodes.new()
     monkeypatch.setattr(lab.nodes, "running", lab.nodes.present)
-    monkeypatch.setattr(lab, "http_addresses_by_node", lambda: {node.name: node.window})
+    monkeypatch.setattr(lab, "http_addresses_by_node", lambda: {node.name: node.http_address})
     assert (await lab.wait_until_serving() and await lab.wait_for_hint_delivery()) is ready

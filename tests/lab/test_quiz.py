@@ -17,10 +17,10 @@ def test_keys_repeat_only_after_the_key_limit() -> None:
     quiz = QuizScript(Random(1), 400)
     first = [quiz.next() for _ in range(400)]
     assert len({answer.key for answer in first}) == 400
-    assert not any(answer.again for answer in first)
+    assert not any(answer.overwrites for answer in first)
     second = [quiz.next() for _ in range(400)]
     assert {answer.key for answer in second} == {answer.key for answer in first}
-    assert all(answer.again for answer in second)
+    assert all(answer.overwrites for answer in second)
 
 
 def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() -> None:

@@ -50,7 +50,7 @@ class Board:
         pass
 
 
-def made(board: Board, facts: list[Fact], **options: float) -> Workload:
+def new_workload(board: Board, facts: list[Fact], **options: float) -> Workload:
     return Workload(
         WorkloadOptions(answers_per_s=2_000, period_us=10_000, **options),
         LabFacts(facts.append),
@@ -68,19 +68,19 @@ async def until(condition: Callable[[], bool]) -> None:
 
 async def test_every_acknowledged_answer_is_readable_when_nothing_was_lost() -> None:
     board, facts = Board(), list[Fact]()
-    workload = made(board, facts)
+    workload = new_workload(board, facts)
     workload.start()
     await until(lambda: workload.acknowledged >= 50)
     await workload.pause()
     audit = await workload.audit()
     await workload.stop()
-    assert audit.asked == workload.acknowledged
+    assert audit.checked == workload.acknowledged
     assert audit.unreadable == ()
 
 
 async def test_audit_lists_exactly_the_lost_and_changed_answers() -> None:
     board = Board()
-    workload = made(board, [])
+    workload = new_workload(board, [])
     workload.start()
     await until(lambda: workload.acknowledged >= 20)
     await workload.pause()
@@ -96,9 +96,9 @@ async def test_audit_lists_exactly_the_lost_and_changed_answers() -> None:
 async def test_failing_node_is_temporarily_avoided() -> None:
     board = Board()
     board.broken["n2"] = "refused"
-    workload = made(board, [], avoid_us=60_000_000)
+    workload = new_workload(board, [], avoid_us=60_000_000)
     workload.start()
-    # On a busy machine, many players start before the first rejection.
+    # Wait for many writes, because a busy machine starts many before n2 rejects the first.
     await until(lambda: workload.acknowledged >= 3 * workload.options.in_flight_max)
     await workload.stop()
     assert workload.failed == 0
@@ -107,11 +107,12 @@ async def test_failing_node_is_temporarily_avoided() -> None:
 
 
 async def test_process_stall_does_not_fail_overdue_operations() -> None:
-    workload = made(Board(), [])
+    workload = new_workload(Board(), [])
     workload.start()
     for many in (50, 100, 150):
         await until(lambda many=many: workload.acknowledged >= many)
-        time.sleep(0.5)  # the whole process: a thousand answers fall due  # noqa: ASYNC251
+        # Block the whole process, so that a thousand writes become overdue.
+        time.sleep(0.5)  # noqa: ASYNC251
     await until(lambda: workload.acknowledged >= 400)
     await workload.stop()
     assert workload.failed == 0
@@ -120,7 +121,7 @@ async def test_process_stall_does_not_fail_overdue_operations() -> None:
 async def test_unknown_outcome_is_a_maybe_and_rejection_by_all_nodes_is_a_failure() -> None:
     board = Board()
     board.broken = {"n1": "refused", "n2": "maybe", "n3": "refused"}
-    workload = made(board, [])
+    workload = new_workload(board, [])
     workload.start()
     await until(lambda: workload.maybe >= 5)
     board.broken["n2"] = "refused"
@@ -132,13 +133,13 @@ async def test_unknown_outcome_is_a_maybe_and_rejection_by_all_nodes_is_a_failur
 
 async def test_repeated_key_is_written_with_the_context_of_a_read() -> None:
     board = Board()
-    workload = made(board, [], keys_max=40)
+    workload = new_workload(board, [], keys_max=40)
     workload.start()
     await until(lambda: workload.acknowledged >= 100)
     await workload.pause()
     audit = await workload.audit()
     await workload.stop()
-    assert audit.asked == 40
+    assert audit.checked == 40
     assert audit.unreadable == ()
     assert board.contexts[0] == {}
     assert board.contexts[-1] == {"n1.1.1": 1}
@@ -146,7 +147,7 @@ async def test_repeated_key_is_written_with_the_context_of_a_read() -> None:
 
 async def test_reported_counts_are_consistent() -> None:
     board, facts = Board(), list[Fact]()
-    workload = made(board, facts)
+    workload = new_workload(board, facts)
     workload.start()
     await until(lambda: workload.acknowledged >= 30)
     await workload.pause()

@@ -163,7 +163,7 @@ def _ended(operation: ClientOperation, response: Response | None, now: int) -> C
     match response:
         case ReadResponse(versions):
             told = tuple(s.value.decode() for s in versions.siblings if s.value is not None)
-            return replace(operation, ended=now, outcome="ok", told=told)
+            return replace(operation, ended=now, outcome="ok", read_values=told)
         case WriteResponse(outcome="ok"):
             return replace(operation, ended=now, outcome="ok")
         case Refusal():

@@ -153,7 +153,7 @@ def test_live_or_unknown_member_cannot_be_forgotten() -> None:
 
 
 def test_minority_that_forgets_the_majority_affects_only_itself() -> None:
-    """An operator on one side of a partition assumes that the other side is lost."""
+    """During a network partition, an operator on the minority side forgets the other nodes."""
     world = formed(5)
     world.partition(("n1",), ("n2", "n3", "n4", "n5"))
     others = ("n2", "n3", "n4", "n5")
@@ -205,7 +205,7 @@ def test_full_member_table_replaces_members_that_have_left(
 
 
 def test_node_that_crashes_right_after_its_first_start_can_restart() -> None:
-    """The peers know the creation time of its disk, which the node had not yet stored."""
+    """The node crashes after its peers learn its disk's creation time, but before it stores it."""
     world = formed(3)
     world.start("n4", ("n1",))
     world.until(lambda: "n4" in world.node("n1").members.claims, 1, "n1 to meet n4")

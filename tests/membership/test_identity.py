@@ -56,7 +56,7 @@ def found(world: World, names: tuple[str, ...]) -> None:
     for name in names:
         world.start(name, () if name == names[0] else names[:1])
     assert world.until(lambda: whole(world, names), 20 * SECOND)
-    world.run(world.now + SECOND)  # until every node has stored the member list
+    world.run(world.now + SECOND)  # Wait until every node has stored the member list.
 
 
 def stop(world: World, names: tuple[str, ...], *, forget: bool = True) -> None:
@@ -92,7 +92,7 @@ def test_cluster_that_reuses_a_dead_members_address_stays_separate(seed: int) ->
 @pytest.mark.parametrize("seed", range(4))
 def test_cluster_that_reuses_a_seed_address_stays_separate(seed: int) -> None:
     world = World(seed, DEMO)
-    found(world, A)  # a1 is the seed of the other nodes
+    found(world, A)  # The other nodes use a1 as their seed.
     world.kill("a1")
     world.reuse_address("b1", "a1")
     world.reuse_address("a1", "a machine that never ran")
@@ -162,7 +162,7 @@ def test_two_old_clusters_stay_separate_after_their_first_start() -> None:
     found(world, B)
     stop(world, A)
     stop(world, B)
-    world.reuse_address("b2", "a3")  # neither had a fixed address
+    world.reuse_address("b2", "a3")  # One node is assigned the other's former address.
     for name in (*A[:2], *B):
         world.start(name)
     world.run(world.now + 30 * SECOND)
@@ -209,7 +209,7 @@ def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
     one, twin = Lone("n2"), Lone("n1")
     later = claim("n2", epoch=EPOCH + 5)
     one.hear(packet("n2", Gossip(), later))
-    # The old `n2` still pings. It receives the newer claim instead of an ack.
+    # The old `n2` still pings. It receives the newer membership record instead of an ack.
     (said,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]
     assert (said.address, said.packet.claims) == (Address("10.0.0.2:7000"), (later,))
     ours = claim("n1", epoch=EPOCH + 5)

@@ -164,7 +164,7 @@ def test_refused_connection_is_handled_regardless_of_the_health_score() -> None:
     assert due(effects, "probed", "1") == one.now - 1_000 + SWIM.probe_period_us
 
 
-# --- evidence ----------------------------------------------------------------------------------------
+# --- evidence for a suspicion ------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("reason", ["closed", "refused", "timeout"])
@@ -183,7 +183,7 @@ def test_lost_link_triggers_a_probe_but_never_a_state_change(reason: str) -> Non
     assert one.belief("n2").state is ALIVE
 
 
-# --- suspicion and buddies -----------------------------------------------------------------------------
+# --- suspicion timeouts and the buddy system -----------------------------------------------------------
 
 
 def test_fixed_suspicion_timeout_ignores_confirmations() -> None:

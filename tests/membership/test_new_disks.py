@@ -116,7 +116,7 @@ def test_replacing_one_disk_while_another_member_is_down_loses_nothing() -> None
 
 
 def test_draining_and_undraining_clears_the_data_loss_warning() -> None:
-    """This is how an operator confirms that the old disks will never return."""
+    """An operator drains and undrains a node to confirm that its old disk is permanently lost."""
     world = written()
     power_cut(world, *LOST)
     for name in LOST:

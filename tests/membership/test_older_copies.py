@@ -1,4 +1,4 @@
-"""A `masterless` node detects an older copy of its disk from the counts that its peers have seen."""
+"""Tests that a node detects an outdated disk from the commit counts that its peers report."""
 
 from __future__ import annotations
 

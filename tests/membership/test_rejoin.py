@@ -154,7 +154,7 @@ def test_heal_bound_follows_from_the_maximum_backoff() -> None:
     assert DEMO.membership.heal_bound_us(300) >= 100 * SWIM.reconnect_period_us
 
 
-# --- flaps -------------------------------------------------------------------------------------------
+# --- flapping members --------------------------------------------------------------------------------
 
 
 def test_second_return_from_dead_is_reported_as_a_flap() -> None:

@@ -180,7 +180,7 @@ class Hosts:
 
 
 STARTED_WITHIN_S: Final = 90.0
-"""On a busy machine a node takes half a minute to start."""
+"""Seconds to wait for a node to start, which can take half a minute on a busy machine."""
 READS: Final = 30
 """Maximum reads, one per second, of a key whose owners are still receiving partitions."""
 

@@ -1,4 +1,4 @@
-"""A stand-in for `systemctl` on test hosts, which don't run systemd.
+"""A replacement for `systemctl` on test hosts, which don't run systemd.
 
 It supports `enable --now`, `restart`, `stop` and `disable` for one unit in /etc/systemd/system. All
 services run as root, and a failed service is not restarted.

@@ -141,7 +141,7 @@ async def _judge(on: Stage, counting: Counting) -> None:
             value = await counting.read(door, which)
             assert least <= value <= least + counting.maybe[which], (which, value, least)
     assert audit.unreadable == ()
-    assert audit.asked >= 1_000
+    assert audit.checked >= 1_000
 
 
 async def _hints(on: Stage) -> int:

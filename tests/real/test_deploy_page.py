@@ -73,7 +73,7 @@ class PageHosts:
             for each in ("srv/masterless/bin", "var/lib"):
                 (self._files / name / each).mkdir(parents=True)
             subprocess.run(("cp", "-a", "/etc", self._files / name), check=True)
-            # As Debian writes it.
+            # Debian's /etc/hosts maps the host's own name to 127.0.1.1.
             own = f"127.0.0.1 localhost\n127.0.1.1 {name}\n"
             (self._files / name / "etc/hosts").write_text(own + everybody)
             program = self._files / name / "srv/masterless/bin/masterless"

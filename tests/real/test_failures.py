@@ -29,7 +29,7 @@ async def nothing_lost(on: Stage) -> None:
     assert await on.lab.wait_for_hint_delivery(), "hints drain to zero"
     audit = await on.quiz.audit()
     assert audit.unreadable == ()
-    assert audit.asked == on.quiz.acknowledged >= 40
+    assert audit.checked == on.quiz.acknowledged >= 40
 
 
 async def test_killed_node_loses_no_acknowledged_answer_and_the_cluster_converges() -> None:

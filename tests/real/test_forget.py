@@ -31,7 +31,7 @@ async def test_forgotten_node_is_removed_and_can_rejoin_only_with_an_empty_disk(
         old = play.lab.nodes.get(N4)
         await play.until(lambda: not play.lab.is_running(N4), "n4 to be refused")
         assert old.failure is not None
-        assert (old.failure.error, old.failure.detail) == ("forgotten", old.last_words)
+        assert (old.failure.error, old.failure.detail) == ("forgotten", old.exit_reason)
         old.data.rename(old.data.with_name("lost"))
         await play.lab.restart(N4)
         await play.until(play.all_alive, "n4 to be a new member")

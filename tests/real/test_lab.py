@@ -74,7 +74,7 @@ async def test_undo_restarts_a_killed_node_with_the_same_identity(rig: Rig) -> N
         *("kill", "gone"),
         *("starting", "running", "kill healed"),
     ]
-    assert slot.told == frozenset()
+    assert slot.cut_peers == frozenset()
     with raises_kind(LabError, "nothing-to-undo"):
         await rig.lab.undo()
 
@@ -117,7 +117,7 @@ async def test_unexpected_exit_is_detected(rig: Rig) -> None:
     os.kill(rig.lab.nodes.process(N2).pid, signal.SIGKILL)
     await slot.gone.wait()
     assert rig.seen(N2) == ["starting", "running", "gone"]
-    assert slot.last_words.endswith(" SIGKILL")
+    assert slot.exit_reason.endswith(" SIGKILL")
 
 
 @pytest.mark.slow

@@ -24,7 +24,8 @@ COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 @contextmanager
 def up(tmp: Path, *words: str) -> Generator[tuple[subprocess.Popen[bytes], list[dict[str, Any]]]]:
     """Run `masterless up` with temporary files in `tmp`, and yield it with its ready lines."""
-    hangup = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
+    # Under nohup, the child process would inherit an ignored SIGHUP.
+    hangup = signal.signal(signal.SIGHUP, signal.SIG_DFL)
     try:
         process = subprocess.Popen(
             [*COMMAND, "up", "3", "--json", *words],
@@ -106,7 +107,7 @@ def test_specified_data_directory_is_kept_with_its_data(tmp_path: Path) -> None:
     with up(tmp_path, "--data", str(data)) as (process, nodes):
         put = [*COMMAND, "kv", "put", "hello", "world", "--at", nodes[0]["window"]]
         written = [subprocess.run(put, capture_output=True, check=False) for _ in range(1)]
-        while written[-1].returncode != 0 and len(written) < 50:  # until the ring has settled
+        while written[-1].returncode != 0 and len(written) < 50:  # Retry until the ring is stable.
             written.append(subprocess.run(put, capture_output=True, check=False))
         assert written[-1].returncode == 0, written[-1].stderr
         process.kill()

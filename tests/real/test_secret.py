@@ -181,7 +181,7 @@ def test_secret_rotates_while_a_node_is_paused_and_other_secrets_are_rejected(
         for lines in (f"{OLD}\n{NEW}\n", f"{NEW}\n{OLD}\n"):
             for node in (n1, n2):
                 node.secret.write_text(lines)
-            sleep(0.6)  # Nodes check the file on each pulse.
+            sleep(0.6)  # Nodes check the file with each periodic report.
         until(lambda: n1.ask("/kv/meanwhile", b"2")[0] in (200, 201))
         os.kill(n3.process.pid, signal.SIGCONT)
         until(lambda: all(node.alive() == names for node in nodes))

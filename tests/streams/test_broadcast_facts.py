@@ -17,7 +17,7 @@ def arrivals(world: World) -> list[Fact]:
     return [f for f in world.facts if isinstance(f.payload, TopicDelivered)]
 
 
-def way(world: World, name: str) -> TopicDelivered:
+def delivery_fact(world: World, name: str) -> TopicDelivered:
     told = world.told(TopicDelivered, by=name)
     assert len(told) == 1
     return told[0]
@@ -33,9 +33,9 @@ def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
     assert [f.node for f in world.facts if isinstance(f.payload, TopicPublished)] == ["n4"]
     others = [f"n{i}" for i in range(1, 10) if i != 4]
     assert sorted(f.node for f in arrivals(world)) == others
-    hops = {NodeId(name): way(world, name).hops for name in others} | {NodeId("n4"): 0}
+    hops = {NodeId(name): delivery_fact(world, name).hops for name in others} | {NodeId("n4"): 0}
     for name in others:
-        told = way(world, name)
+        told = delivery_fact(world, name)
         assert told.hops == hops[told.came_from] + 1
         assert (told.origin, told.number, told.mended) == ("n4", 1, False)
         assert told.subscribers == (3 if name in ("n2", "n5") else 0)
@@ -50,8 +50,8 @@ def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     world.run(1)
     world.heal()
     world.until(lambda: all_have(world, 1), 10, "everywhere")
-    # Each other node receives it once, and unmarked deliveries follow tree links.
-    ways = {name: way(world, name) for name in ("n2", "n3", "n4")}
+    # Each peer receives the message once, through a tree link unless anti-entropy delivered it.
+    ways = {name: delivery_fact(world, name) for name in ("n2", "n3", "n4")}
     assert [told.mended for told in ways.values()].count(True) >= 1
     for name, told in ways.items():
         links = world.node(name).topics.links("news")

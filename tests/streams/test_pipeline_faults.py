@@ -94,17 +94,27 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
 
     def ask() -> None:
         outlet.apply_demand(
-            FlowDemand("f", 1, 0, 9, inlet.link, inlet.asked, inlet.had, inlet.had), life
+            FlowDemand(
+                "f",
+                1,
+                0,
+                9,
+                inlet.link,
+                inlet.requested,
+                inlet.received_total,
+                inlet.received_total,
+            ),
+            life,
         )
 
     for what, number in steps:
         match what:
             case "ask":
-                inlet.asked += number
+                inlet.requested += number
                 ask()
-                outlet.apply_demand(last, life)  # a delayed request has no effect
+                outlet.apply_demand(last, life)  # A delayed demand message has no effect.
             case "make":
-                count = min(number, outlet.room)
+                count = min(number, outlet.capacity)
                 outlet.pending += [FlowItem(made + i, 0) for i in range(count)]
                 made += count
             case "send" | "drop":
@@ -118,25 +128,25 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
                 inlet.renew(link, 9)
                 ask()
             case "rebirth":
-                had_before += inlet.had
+                had_before += inlet.received_total
                 life, link = life + 1, link + 1
                 inlet = Inlet(DEMO.flow)
                 inlet.renew(link, 9)
                 ask()
             case "dead":
                 outlet.close()
-                assert outlet.room == 0
+                assert outlet.capacity == 0
             case _:
                 outlet.cut()
-                assert outlet.room == 0
-        assert outlet.sent <= outlet.asked
-        assert outlet.asked <= inlet.asked or outlet.link < inlet.link
+                assert outlet.capacity == 0
+        assert outlet.sent <= outlet.requested
+        assert outlet.requested <= inlet.requested or outlet.link < inlet.link
     link += 1
     inlet.renew(link, 9)
     ask()
     # Every sent item has arrived, in this epoch or an earlier one, or is counted as lost.
     sent = made - len(outlet.pending)
-    assert sent - had_before - inlet.had <= outlet.lost <= sent - inlet.had
+    assert sent - had_before - inlet.received_total <= outlet.lost <= sent - inlet.received_total
 
 
 @given(st.integers(1, 20_000), st.integers(0, 10**15), st.integers(0, 10 * SECOND))

@@ -1,4 +1,4 @@
-"""Tests of delivery to subscribers, and of the messages that it takes."""
+"""Tests of delivery to subscribers, and of the number of messages that nodes send for it."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from tests.world import World
 def subscribed(world: World, *counts: int) -> None:
     for number, count in enumerate(counts, 1):
         assert world.call(f"n{number}", SubscribeCommand("news", count)) is None
-    world.run(0.3)  # past a pulse
+    world.run(0.3)  # Wait for the next periodic report.
     world.facts.clear()
 
 
-def handed(world: World) -> list[int]:
+def delivery_counts(world: World) -> list[int]:
     """Return the number of deliveries to subscribers that each node has reported."""
     return [
         sum(pulse.delivered for pulse in world.told(PulseReported, by=host.name))
@@ -37,8 +37,8 @@ def test_broadcast_reaches_every_subscriber_with_one_message_per_node() -> None:
     publish(world, "n2", "hello")
     publish(world, "n1", "of another topic", topic="else")
     world.run(2)
-    assert handed(world) == [5, 0, 7]
-    assert carried(world) == 4  # two of each topic
+    assert delivery_counts(world) == [5, 0, 7]
+    assert carried(world) == 4  # Each of the two broadcasts crosses two links.
     assert delivers(world) == 0
 
 
@@ -48,7 +48,7 @@ def test_direct_delivery_sends_one_message_per_subscriber() -> None:
     apart = {NodeId("n1"): 5, NodeId("n3"): 7}
     assert world.call("n1", PublishCommand("news", b"hello", apart)) is None
     world.run(2)
-    assert handed(world) == [5, 0, 7]
+    assert delivery_counts(world) == [5, 0, 7]
     assert delivers(world) == 7
     assert carried(world) == 0
     assert seen(world, "n3") == []
@@ -62,7 +62,7 @@ def test_removed_subscriber_receives_nothing() -> None:
     assert world.call("n1", PublishCommand("news", b"late", apart)) is None
     world.run(1)
     assert delivers(world) == 3
-    assert handed(world) == [0, 1]
+    assert delivery_counts(world) == [0, 1]
 
 
 def test_too_many_subscribers_are_rejected() -> None:
@@ -88,7 +88,7 @@ def test_too_many_subscribers_are_rejected() -> None:
 def listening(world: World, *counts: int) -> None:
     for number, count in enumerate(counts, 1):
         assert world.call(f"n{number}", ListenCommand("news", count)) is None
-    world.run(0.3)  # past a pulse
+    world.run(0.3)  # Wait for the next periodic report.
     world.facts.clear()
 
 
@@ -108,7 +108,7 @@ def test_driver_receives_each_message_once_for_any_number_of_listeners() -> None
         assert [(h.item.origin, h.item.topic) for h in handed_over] == [("n2", "news")] * 2
         assert [h.listener for h in handed_over] == [0, 0]
     assert given(world, "n2") == []
-    assert handed(world) == [10, 0, 14]
+    assert delivery_counts(world) == [10, 0, 14]
 
 
 def test_message_carries_its_hop_count() -> None:
@@ -128,14 +128,14 @@ def test_listeners_and_counted_subscribers_add_up() -> None:
     subscribed(world, 0, 4)
     publish(world, "n1", "hello")
     world.run(1)
-    assert handed(world) == [0, 7]
+    assert delivery_counts(world) == [0, 7]
     assert len(given(world, "n2")) == 1
     pulse = world.told(PulseReported, by="n2")[-1]
     assert (pulse.topics.topics, pulse.topics.subscribers) == (1, 7)
     assert world.call("n2", ListenCommand("news", 0)) is None
     publish(world, "n1", "nobody listens")
     world.run(1)
-    assert handed(world) == [0, 11]
+    assert delivery_counts(world) == [0, 11]
     assert len(given(world, "n2")) == 1
 
 
@@ -159,7 +159,7 @@ def test_scatter_sends_one_message_to_each_subscriber_in_the_cluster() -> None:
     world.run(1)
     assert delivers(world) == 10
     assert carried(world) == 0
-    assert handed(world) == [3, 0, 7]
+    assert delivery_counts(world) == [3, 0, 7]
     # The three listeners on n3 are numbered 1 to 3. The other subscribers are only counted.
     assert sorted(h.listener for h in given(world, "n3")) == [1, 2, 3]
     assert {(h.item.number, h.item.hops, h.item.origin) for h in given(world, "n3")} == {
@@ -176,7 +176,7 @@ def test_scatter_skips_and_reports_an_unresponsive_member() -> None:
     assert answer == ScatterResult({NodeId("n1"): 2, NodeId("n2"): 2}, (NodeId("n3"),))
     world.run(1)
     assert delivers(world) == 2
-    assert handed(world)[:2] == [2, 2]
+    assert delivery_counts(world)[:2] == [2, 2]
 
 
 def test_late_or_unsolicited_census_responses_are_ignored() -> None:

@@ -6,9 +6,8 @@ reopened if the member returns. If a member returns and fails again before the c
 recovered, its first incident ends as interrupted and a second one opens. `stages` defines the
 progress within one incident.
 
-An *echo* is an accusation that doesn't indicate a failure. An isolated node soon accuses every
-other member, and spreads these accusations when it reconnects. A member that no other node accuses
-hasn't failed, and gets no incident.
+An isolated node soon accuses every other member, and spreads these accusations when it reconnects.
+A member that no other node accuses hasn't failed, and gets no incident.
 
 To use a new kind of fact in incidents:
 
@@ -174,7 +173,7 @@ def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
     """
     return (
         before.hints != after.hints
-        or before.filling != after.filling
+        or before.pending_partitions != after.pending_partitions
         or before.view != after.view
         or before.ring != after.ring
         or before.epoch != after.epoch
@@ -220,8 +219,8 @@ def _smaller_side(cluster: ObservedCluster, side: tuple[NodeId, ...]) -> list[No
     """Return the live nodes on the minority side of a network partition, or no nodes if the sides
     are equal.
     """
-    listed = [name for name in cluster.living if name in side]
-    unlisted = [name for name in cluster.living if name not in side]
+    listed = [name for name in cluster.live_nodes if name in side]
+    unlisted = [name for name in cluster.live_nodes if name not in side]
     if len(listed) == len(unlisted):
         return []
     return sorted(min(listed, unlisted, key=len))
@@ -253,10 +252,10 @@ def _open_for_fault(
     if not node.epoch or node.departed or (announced_leave and not fault):
         return incidents
     # For a polled node, the failure began after its last response.
-    began = node.answered if not fault and not node.reachable and node.answered else fact.at
+    began = node.answered_at if not fault and not node.reachable and node.answered_at else fact.at
     certain = bool(fault)  # An injected fault is certain.
     return _add_incident(
-        incidents, cluster, fact, subject, node.epoch, began, fault, certain=certain
+        incidents, cluster, fact, subject, node.epoch, began, fault, confirmed=certain
     )
 
 
@@ -280,13 +279,13 @@ def _open_for_accusation(
     began = cluster.last_heard_at(subject, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
         began = cause.at
-    began = min([began, *[o.doubted or o.since for o in views.values() if o.accuses]])
+    began = min([began, *[o.suspected_at or o.since for o in views.values() if o.accuses]])
     if existing is not None:
         began = max(began, _return_time(existing))
     fault = cause.kind if cause is not None else ""
     certain = fault in INJECTED
     return _add_incident(
-        incidents, cluster, fact, subject, opinion.epoch, began, fault, certain=certain
+        incidents, cluster, fact, subject, opinion.epoch, began, fault, confirmed=certain
     )
 
 
@@ -301,7 +300,7 @@ def _return_time(incident: Incident) -> int:
 
 
 def _fails_again(
-    incident: Incident, fact: Fact, opinion: Opinion, views: Mapping[NodeId, Opinion]
+    incident: Incident, fact: Fact, opinion: Opinion, opinions: Mapping[NodeId, Opinion]
 ) -> bool:
     """Return whether a node's report shows that a recovered member has failed again.
 
@@ -312,7 +311,7 @@ def _fails_again(
         opinion.state is MemberState.DEAD
         and opinion.since > _return_time(incident)
         and not isinstance(fact.payload, SnapshotTaken)
-        and (incident.returned or all(other.accuses for other in views.values()))
+        and (incident.returned or all(other.accuses for other in opinions.values()))
     )
 
 
@@ -325,15 +324,17 @@ def _add_incident(
     began: int,
     fault: str,
     *,
-    certain: bool,
+    confirmed: bool,
 ) -> tuple[Incident, ...]:
     """Open an incident for a member, and close that member's previous incident if it is still open.
 
     Do nothing if the failure is reported only by nodes that have failed themselves.
     """
     stages = tuple(IncidentStage(name) for name in STAGES)
-    incident = Incident(subject, epoch, began, fault, stages, confirmed=certain)
-    if _is_echo(incident, incidents, open_subjects(incidents), cluster.observers(subject)):
+    incident = Incident(subject, epoch, began, fault, stages, confirmed=confirmed)
+    if _is_accused_only_by_failed_nodes(
+        incident, incidents, open_subjects(incidents), cluster.observers(subject)
+    ):
         return incidents
     closed = tuple(
         _close_superseded(i, cluster, fact, epoch) if i.subject == subject and not i.ended else i
@@ -409,14 +410,14 @@ def _is_spurious(
         return False
     views = cluster.observers(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
-    return has_left or _is_echo(incident, incidents, subjects, views)
+    return has_left or _is_accused_only_by_failed_nodes(incident, incidents, subjects, views)
 
 
-def _is_echo(
+def _is_accused_only_by_failed_nodes(
     incident: Incident,
     incidents: tuple[Incident, ...],
     subjects: OpenSubjects,
-    views: Mapping[NodeId, Opinion],
+    opinions: Mapping[NodeId, Opinion],
 ) -> bool:
     """Return whether only failed nodes claim that the member is down, which makes the claim
     unreliable.
@@ -426,7 +427,7 @@ def _is_echo(
     """
     if incident.confirmed:
         return False
-    accusing = {n: o for n, o in views.items() if SUSPECT <= o.state <= REMOVED}
+    accusing = {n: o for n, o in opinions.items() if SUSPECT <= o.state <= REMOVED}
     if not accusing:
         return False
     sources: dict[NodeId, int] = {}
@@ -438,7 +439,7 @@ def _is_echo(
         for accuser, since in sources.items()
     ):
         return True
-    trusting = len(views) - len(accusing) + 1
+    trusting = len(opinions) - len(accusing) + 1
     return trusting > len(accusing) and accusing.keys() <= subjects.failed
 
 
@@ -470,7 +471,7 @@ class FactScope(NamedTuple):
 
     all: bool = False
     subjects: frozenset[NodeId] = frozenset()
-    pulsed: bool = False
+    reports: bool = False
     """Whether the fact affects incidents that are waiting for new reports."""
     views: bool = False
     """Whether the fact affects incidents that are waiting for the nodes to agree on the members."""
@@ -488,7 +489,7 @@ class FactScope(NamedTuple):
             return self.before < back.began + UNNOTICED_US
         if self.views and incident.stage("one view").open:
             return True
-        return self.pulsed and _waits_for_reports(incident)
+        return self.reports and _waits_for_reports(incident)
 
 
 EVERY_INCIDENT: Final = FactScope(all=True)
@@ -498,7 +499,7 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
     """Return the set of incidents that an event (fact) can affect. `before` and `after` are the
     cluster states before and after the event.
     """
-    if after.living is not before.living or after.faults is not before.faults:
+    if after.live_nodes is not before.live_nodes or after.faults is not before.faults:
         return EVERY_INCIDENT
     old, new = before.node(fact.node), after.node(fact.node)
     if new.epoch != old.epoch:
@@ -519,7 +520,7 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
             # A periodic report can be the first to include the time of the oldest hint.
             subjects = frozenset((fact.node, *[depth.target for depth in hints]))
             return FactScope(
-                subjects=subjects, pulsed=True, views=not same or views <= 1, before=at
+                subjects=subjects, reports=True, views=not same or views <= 1, before=at
             )
         case _:
             return EVERY_INCIDENT
@@ -549,7 +550,7 @@ def _reports_match(old: ObservedNode, new: ObservedNode) -> bool:
     """
     return (
         old.hints == new.hints
-        and old.filling == new.filling
+        and old.pending_partitions == new.pending_partitions
         and old.ring == new.ring
         and old.trees == new.trees
     )
@@ -557,7 +558,7 @@ def _reports_match(old: ObservedNode, new: ObservedNode) -> bool:
 
 def _count_views(cluster: ObservedCluster) -> int:
     """Return the number of distinct membership views among the live nodes."""
-    return len({cluster.nodes[name].view for name in cluster.living})
+    return len({cluster.nodes[name].view for name in cluster.live_nodes})
 
 
 def _waits_for_reports(incident: Incident) -> bool:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import Final, NamedTuple, get_args
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from cluster.facts import (
@@ -37,7 +37,7 @@ from cluster.facts import (
     SuspicionRaised,
     WindowClosed,
 )
-from cluster.faults import FAULTS, FaultKind
+from cluster.values.faults import FAULTS, FaultKind
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.snapshot import RingTable, TreeComparison
 
@@ -89,7 +89,7 @@ class Opinion(NamedTuple):
     """Time at which a suspect member will be declared dead, in microseconds."""
     accuser: NodeId = NodeId("")
     """Node that first made the accusation, if this node learned of it through gossip."""
-    doubted: int = 0
+    suspected_at: int = 0
     """Time at which a dead member was first suspected, or 0 if it was never suspected."""
 
     @property
@@ -118,23 +118,23 @@ class ObservedNode(Struct, frozen=True):
     """Time at which the launcher last saw the process running again, or 0 if it never stopped."""
     reachable: bool = True
     """Whether the connection to the node's HTTP API is open."""
-    answered: int = 0
+    answered_at: int = field(name="answered", default=0)
     """Time of the node's last response, if the node is polled and has become unreachable."""
     departed: bool = False
     """Whether the node left the cluster gracefully."""
     opinions: dict[NodeId, Opinion] = {}
-    heard: dict[NodeId, int] = {}
+    last_heard: dict[NodeId, int] = field(name="heard", default={})
     hints: dict[NodeId, int] = {}
-    filling: int = 0
+    pending_partitions: int = field(name="filling", default=0)
     view: str = ""
     ring: str = ""
     table: RingTable | None = None
-    """The partition table, if partitions have masters. `leads` and `heirs` are derived from it."""
-    leads: dict[NodeId, int] = {}
+    """The partition table, if partitions have masters. The next two fields derive from it."""
+    led_partitions: dict[NodeId, int] = field(name="leads", default={})
     """Number of partitions of which each member is the master."""
-    heirs: dict[NodeId, NodeId] = {}
+    successors: dict[NodeId, NodeId] = field(name="heirs", default={})
     """Successor of each former master: the member that took over most of its partitions."""
-    pulsed: int = 0
+    reported_at: int = field(name="pulsed", default=0)
     trees: tuple[TreeComparison, ...] = ()
     """Results of comparing this node's hash trees with those of its peers."""
     missed: dict[NodeId, tuple[MissedProbe, ...]] = {}
@@ -162,7 +162,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
     at: int = 0
     nodes: dict[NodeId, ObservedNode] = {}
     faults: tuple[ActiveFault, ...] = ()
-    living: frozenset[NodeId] = frozenset()
+    live_nodes: frozenset[NodeId] = field(name="living", default=frozenset())
     """Names of the nodes that are running and have reported within `RECENT_US`. The set is stored
     because every stage reads it. It remains the same object until its contents change.
     """
@@ -176,7 +176,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         return self.nodes.get(name) or _UNKNOWN
 
     def live(self, name: NodeId) -> bool:
-        return name in self.living
+        return name in self.live_nodes
 
     @cached_property
     def by_subject(self) -> OpinionIndex:
@@ -184,7 +184,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
 
         The index isn't a field, so it is neither compared nor recorded.
         """
-        return OpinionIndex(self.nodes, self.living)
+        return OpinionIndex(self.nodes, self.live_nodes)
 
     def _move_index_to(self, after: ObservedCluster) -> ObservedCluster:
         """Transfer the cached index of the nodes' opinions from this cluster state to the next
@@ -206,18 +206,18 @@ class ObservedCluster(Struct, frozen=True, dict=True):
 
     def hints_for(self, subject: NodeId) -> dict[NodeId, int]:
         """Return the number of hints that each live node stores for `subject`."""
-        keepers = self.by_subject.keepers & self.living
-        if not any(self.nodes[name].hints.get(subject) for name in keepers):
+        holders = self.by_subject.hint_holders & self.live_nodes
+        if not any(self.nodes[name].hints.get(subject) for name in holders):
             return {}
         return {
             name: node.hints[subject]
             for name, node in self.nodes.items()
-            if name in keepers and node.hints.get(subject)
+            if name in holders and node.hints.get(subject)
         }
 
     def missed(self, subject: NodeId) -> list[MissedProbe]:
         """Return the most recent probes, from all nodes, to which `subject` didn't respond."""
-        if not any(subject in self.nodes[name].missed for name in self.by_subject.waiters):
+        if not any(subject in self.nodes[name].missed for name in self.by_subject.probers):
             return []
         return [m for node in self.nodes.values() for m in node.missed.get(subject, ())]
 
@@ -243,19 +243,19 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         The result is at most `before`. If neither has ever heard from `subject`, return `before`.
         """
         node = self.node(subject)
-        last_polled = node.answered if not node.reachable else 0
-        last_seen = max(self.node(observer).heard.get(subject, 0), last_polled)
+        last_polled = node.answered_at if not node.reachable else 0
+        last_seen = max(self.node(observer).last_heard.get(subject, 0), last_polled)
         return min(last_seen, before) if last_seen else before
 
     def with_node(
-        self, name: NodeId, node: ObservedNode, about: NodeId | None = None
+        self, name: NodeId, node: ObservedNode, subject: NodeId | None = None
     ) -> ObservedCluster:
         """Return a copy of the cluster state in which one node is replaced.
 
-        If the node changed its opinion of only one member, `about` names that member. If `about` is
+        If the node changed its opinion of only one member, `subject` names that member. If it is
         None, any opinion may have changed.
         """
-        living, oldest = self.living, self.oldest
+        living, oldest = self.live_nodes, self.oldest
         is_live = (
             node.at >= self.at - RECENT_US
             and node.present
@@ -269,30 +269,30 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             living = living | {name} if is_live else living - {name}
         after = ObservedCluster(self.at, {**self.nodes, name: node}, self.faults, living, oldest)
         if "by_subject" in vars(self._move_index_to(after)):
-            old = self.nodes.get(name) if name in self.living else None
-            after.by_subject.put(name, old, node, about, counts=is_live)
+            old = self.nodes.get(name) if name in self.live_nodes else None
+            after.by_subject.put(name, old, node, subject, is_live=is_live)
         return after
 
-    def later(self, at: int) -> ObservedCluster:
+    def advanced_to(self, at: int) -> ObservedCluster:
         """Return a copy of the cluster state with its clock advanced to `at`. A node that hasn't
         reported within `RECENT_US` no longer counts as live.
         """
-        recent, living, oldest = at - RECENT_US, self.living, self.oldest
+        recent, living, oldest = at - RECENT_US, self.live_nodes, self.oldest
         if oldest < recent:
             last_fact_at = {name: self.nodes[name].at for name in living}
             oldest = min((since for since in last_fact_at.values() if since >= recent), default=at)
             silent = {name for name, since in last_fact_at.items() if since < recent}
             living = living - silent if silent else living
         after = self._move_index_to(ObservedCluster(at, self.nodes, self.faults, living, oldest))
-        if "by_subject" in vars(after) and living is not self.living:
-            for name in self.living - living:
+        if "by_subject" in vars(after) and living is not self.live_nodes:
+            for name in self.live_nodes - living:
                 node = self.nodes[name]
-                after.by_subject.put(name, node, node, counts=False)
+                after.by_subject.put(name, node, node, is_live=False)
         return after
 
     def with_faults(self, faults: tuple[ActiveFault, ...]) -> ObservedCluster:
         return self._move_index_to(
-            ObservedCluster(self.at, self.nodes, faults, self.living, self.oldest)
+            ObservedCluster(self.at, self.nodes, faults, self.live_nodes, self.oldest)
         )
 
 
@@ -301,7 +301,7 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
     earlier boot of its node is ignored.
     """
     if fact.at > cluster.at:
-        cluster = cluster.later(fact.at)
+        cluster = cluster.advanced_to(fact.at)
     match payload:
         case ProcessObserved() | WindowClosed():
             return _apply_external_fact(cluster, fact, payload)
@@ -359,7 +359,7 @@ def _apply_external_fact(
     node = cluster.node(payload.subject)
     match payload:
         case WindowClosed():
-            node = replace(node, reachable=False, answered=payload.answered)
+            node = replace(node, reachable=False, answered_at=payload.answered)
             return cluster.with_node(payload.subject, node)
         case ProcessObserved(state="gone" | "paused"):
             return cluster.with_node(payload.subject, replace(node, present=False))
@@ -391,12 +391,12 @@ def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) ->
         case PulseReported():
             node = replace(
                 node,
-                heard=payload.heard,
+                last_heard=payload.heard,
                 hints={d.target: d.count for d in payload.hints},
-                filling=payload.filling,
+                pending_partitions=payload.filling,
                 view=payload.view,
                 ring=payload.ring,
-                pulsed=fact.at,
+                reported_at=fact.at,
                 trees=payload.trees,
             )
         case SnapshotTaken():
@@ -404,7 +404,7 @@ def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) ->
         case RingChanged():
             node = _apply_ring_change(node, payload)
         case PartitionFilled():
-            node = replace(node, filling=payload.remaining)
+            node = replace(node, pending_partitions=payload.remaining)
         case HintStored() | HintsDelivered():
             depth = payload.depth if isinstance(payload, HintStored) else payload.remaining
             node = replace(node, hints={**node.hints, payload.target: depth})
@@ -446,12 +446,12 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         node,
         started_at=payload.started_at or node.started_at,
         opinions=opinions,
-        heard={f.claim.name: f.heard for f in payload.members if f.claim.name != fact.node},
+        last_heard={f.claim.name: f.heard for f in payload.members if f.claim.name != fact.node},
         hints={depth.target: depth.count for depth in payload.hints},
-        filling=len(payload.filling),
+        pending_partitions=len(payload.filling),
         ring=payload.ring.digest,
         table=payload.ring if payload.ring.led else None,
-        leads=count_led_partitions(payload.ring) if payload.ring.led else {},
+        led_partitions=count_led_partitions(payload.ring) if payload.ring.led else {},
     )
 
 
@@ -479,11 +479,15 @@ def find_successors(before: RingTable | None, after: RingTable) -> dict[NodeId, 
 
 def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode:
     ring = payload.ring
-    node = replace(node, ring=ring.digest, filling=node.filling + payload.gained)
+    node = replace(
+        node, ring=ring.digest, pending_partitions=node.pending_partitions + payload.gained
+    )
     if not ring.led:
         return node
-    heirs = {**node.heirs, **find_successors(node.table, ring)}
-    return replace(node, table=ring, leads=count_led_partitions(ring), heirs=heirs)
+    successors = {**node.successors, **find_successors(node.table, ring)}
+    return replace(
+        node, table=ring, led_partitions=count_led_partitions(ring), successors=successors
+    )
 
 
 def _apply_opinion(
@@ -507,9 +511,9 @@ def _apply_opinion(
             new = suspicion._replace(due=payload.deadline)
     old = node.opinions.get(name)
     if old is not None and old[:2] == new[:2]:
-        new = new._replace(since=old.since, due=new.due or old.due, doubted=old.doubted)
+        new = new._replace(since=old.since, due=new.due or old.due, suspected_at=old.suspected_at)
     elif old is not None and old.accuses and new.accuses and old.epoch == new.epoch:
-        new = new._replace(doubted=old.doubted or old.since)
+        new = new._replace(suspected_at=old.suspected_at or old.since)
     return replace(node, opinions={**node.opinions, name: new})
 
 
@@ -522,21 +526,21 @@ class OpinionIndex:
     `ObservedCluster` rebuilds its index on demand.
     """
 
-    def __init__(self, nodes: Mapping[NodeId, ObservedNode], living: Iterable[NodeId]) -> None:
+    def __init__(self, nodes: Mapping[NodeId, ObservedNode], live_nodes: Iterable[NodeId]) -> None:
         self.opinions: dict[NodeId, dict[NodeId, Opinion]] = {}
         """Opinions of live nodes, by subject and then by observer. The sets below also include
         nodes that aren't live.
         """
-        self.keepers: set[NodeId] = set()
+        self.hint_holders: set[NodeId] = set()
         """Nodes that store hints for any member."""
-        self.waiters: set[NodeId] = set()
+        self.probers: set[NodeId] = set()
         """Nodes that have sent probes that went unanswered."""
         self.tables: set[NodeId] = set()
         """Nodes that have a partition table with masters."""
         for name, node in nodes.items():
             self._update_sets(name, node)
-        for name in living:
-            self.put(name, None, nodes[name], counts=True)
+        for name in live_nodes:
+            self.put(name, None, nodes[name], is_live=True)
 
     def put(
         self,
@@ -545,17 +549,17 @@ class OpinionIndex:
         new: ObservedNode,
         about: NodeId | None = None,
         *,
-        counts: bool,
+        is_live: bool,
     ) -> None:
         """Update the index after the state of a node has changed.
 
-        `old` is the node's previous state, or None if the node wasn't live. `counts` is whether the
-        node is live now. If the node changed its opinion of only one member, `about` names that
+        `old` is the node's previous state, or None if the node wasn't live. `is_live` describes the
+        node now. If the node changed its opinion of only one member, `about` names that
         member. Otherwise, `about` is None.
         """
         self._update_sets(name, new)
         before = old.opinions if old is not None else {}
-        after = new.opinions if counts else {}
+        after = new.opinions if is_live else {}
         only_one_changed = about is not None and old is not None and about in after
         for subject in (
             (about,) if only_one_changed and about is not None else changed_names(before, after)
@@ -568,8 +572,8 @@ class OpinionIndex:
 
     def _update_sets(self, name: NodeId, node: ObservedNode) -> None:
         for names, value in (
-            (self.keepers, node.hints),
-            (self.waiters, node.missed),
+            (self.hint_holders, node.hints),
+            (self.probers, node.missed),
             (self.tables, node.table),
         ):
             (names.add if value else names.discard)(name)

@@ -202,10 +202,10 @@ class Incident(Struct, frozen=True):
 
 
 def total_hints_to_deliver(
-    hints: IncidentStage, returned: IncidentStage, left: int, *, removed: bool
+    hints: IncidentStage, returned: IncidentStage, pending: int, *, removed: bool
 ) -> int:
     """Return the total number of hints (stored writes) for a member that has come back. The total
-    includes the hints that were already delivered and the `left` hints that are still pending.
+    includes the hints that were already delivered and the `pending` hints that are still pending.
     """
-    total = left + returned.count
+    total = pending + returned.count
     return total if removed else max(hints.count, total)

@@ -27,7 +27,7 @@ def update_promotion(update: IncidentUpdate) -> None:
         return
     views = [n for n in cluster.nodes if n in update.views]
     leads_by_observer = {
-        n: cluster.node(n).leads for n in views if cluster.node(n).table is not None
+        n: cluster.node(n).led_partitions for n in views if cluster.node(n).table is not None
     }
     if not leads_by_observer or update["covered"].settled:
         return
@@ -42,7 +42,7 @@ def update_promotion(update: IncidentUpdate) -> None:
     update.begin("promoted", update["dead"].began, update["dead"].witness)
     lagging = [n for n, leads in leads_by_observer.items() if leads.get(subject)]
     successors = {
-        n: cluster.node(n).heirs.get(subject) for n in leads_by_observer if n not in lagging
+        n: cluster.node(n).successors.get(subject) for n in leads_by_observer if n not in lagging
     }
     successor = next(
         (successor for successor in successors.values() if successor is not None), None

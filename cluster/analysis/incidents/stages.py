@@ -145,7 +145,7 @@ def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
     that happened.
     """
     since, name = min(
-        (opinion.doubted or opinion.since, name) for name, opinion in opinions.items()
+        (opinion.suspected_at or opinion.since, name) for name, opinion in opinions.items()
     )
     return name, since
 
@@ -196,9 +196,13 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
         return
     cluster = update.cluster
     lagging = [n for n in update.views if n not in removed_in_epoch]
-    filling = {n: cluster.node(n).filling for n in update.views if cluster.node(n).filling}
+    filling = {
+        n: cluster.node(n).pending_partitions
+        for n in update.views
+        if cluster.node(n).pending_partitions
+    }
     rings = {cluster.node(n).ring for n in update.views}
-    stale = [n for n in update.views if cluster.node(n).pulsed <= update["rebuilt"].began]
+    stale = [n for n in update.views if cluster.node(n).reported_at <= update["rebuilt"].began]
     if lagging:
         update.wait(
             "rebuilt",
@@ -406,9 +410,9 @@ def _update_returned(update: IncidentUpdate) -> None:
     remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
     total = total_hints_to_deliver(update["hints"], update["returned"], remaining, removed=removed)
-    pending_partitions = cluster.node(subject).filling
+    pending_partitions = cluster.node(subject).pending_partitions
     fresh = all(
-        cluster.node(n).pulsed > update["back"].ended
+        cluster.node(n).reported_at > update["back"].ended
         for n in (*update.views, subject)
         if cluster.live(n)
     )
@@ -440,8 +444,8 @@ def _update_trees_clean(update: IncidentUpdate) -> None:
         return
     cluster, subject = update.cluster, update.subject
     since = max(update["back"].ended, update["returned"].ended)
-    live = [name for name in cluster.nodes if name in cluster.living]
-    stale = [n for n in live if cluster.node(n).pulsed <= since]
+    live = [name for name in cluster.nodes if name in cluster.live_nodes]
+    stale = [n for n in live if cluster.node(n).reported_at <= since]
     pairs = [
         (name, comparison)
         for name in live
@@ -505,20 +509,20 @@ def _update_one_view(update: IncidentUpdate) -> None:
         return
     since = update["back"].ended if rejoined else update["rebuilt"].ended
     update.begin("one view", max(since, update["returned"].ended), update.fact.node)
-    live = [name for name in cluster.nodes if name in cluster.living]
+    live = [name for name in cluster.nodes if name in cluster.live_nodes]
     views = {cluster.node(name).view for name in live}
     rings = {cluster.node(name).ring for name in live}
-    stale = [n for n in live if cluster.node(n).pulsed < update["one view"].began]
+    stale = [n for n in live if cluster.node(n).reported_at < update["one view"].began]
     subject_node = cluster.node(update.subject)
     if len(views) > 1:
         update.wait("one view", f"{len(live)} nodes to agree on the members", code="same-members")
     elif len(rings) > 1:
         update.wait("one view", f"{len(live)} nodes to use the same ring", code="same-ring")
     # The subject is a replica that is still syncing.
-    elif rejoined and subject_node.table is not None and subject_node.filling:
+    elif rejoined and subject_node.table is not None and subject_node.pending_partitions:
         update.wait(
             "one view",
-            f"{update.subject} to replicate {format_partition_count(subject_node.filling)} from its master",
+            f"{update.subject} to replicate {format_partition_count(subject_node.pending_partitions)} from its master",
             code="transfers",
         )
     elif stale:

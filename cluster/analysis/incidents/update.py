@@ -112,7 +112,7 @@ class IncidentUpdate:
     def wait(
         self,
         name: StageName,
-        sentence: str,
+        waiting_on: str,
         due: int = 0,
         *,
         code: WaitCode = "",
@@ -124,7 +124,7 @@ class IncidentUpdate:
             return
         wait_nodes = tuple(sorted(nodes))
         waiting = replace(
-            stage, waiting_on=sentence, due=due, wait_code=code, wait_nodes=wait_nodes
+            stage, waiting_on=waiting_on, due=due, wait_code=code, wait_nodes=wait_nodes
         )
         if waiting != stage:
             self._put(waiting)

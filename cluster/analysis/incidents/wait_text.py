@@ -5,11 +5,11 @@ from __future__ import annotations
 from cluster.values.members import NodeId
 
 
-def name_list(who: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
+def name_list(nodes: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
     """Format node names as "n1 n2 n5", or as a count such as "8 nodes" if there are more than five."""
-    if len(who) > 5:
-        return f"{len(who)} nodes"
-    return " ".join(sorted(who, key=lambda name: (len(name), name)))
+    if len(nodes) > 5:
+        return f"{len(nodes)} nodes"
+    return " ".join(sorted(nodes, key=lambda name: (len(name), name)))
 
 
 def names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:

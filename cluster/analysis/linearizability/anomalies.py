@@ -40,7 +40,7 @@ class Anomaly(Struct, frozen=True):
     """
 
     @property
-    def shown_at(self) -> int:
+    def ended_at(self) -> int:
         """Time at which the last of the anomaly's operations ended, in microseconds."""
         return max(op.ended for op in self.operations)
 
@@ -52,12 +52,12 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
     """
     anomalies: list[Anomaly] = []
     multi_read = min(
-        (read for read in key_history.reads if len(read.told) > 1),
+        (read for read in key_history.reads if len(read.read_values) > 1),
         key=lambda r: r.ended,
         default=None,
     )
     if multi_read is not None:
-        values = " and ".join(_format_value(value) for value in multi_read.told)
+        values = " and ".join(_format_value(value) for value in multi_read.read_values)
         message = f"a read of {_format_value(multi_read.key)} returned multiple values: {values}"
         anomalies.append(Anomaly("two values at once", message, (multi_read,)))
     unexplained = key_history.unexplained_values(None)
@@ -69,47 +69,51 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
         writes = [w for w in key_history.writes if w.kind == "write" and w.value == first.value]
         message = f"a read of {_format_value(first.key)} returned {_format_value(first.value)}, but {first.why}"
         anomalies.append(Anomaly("value from nowhere", message, sort_by_start(first.read, *writes)))
-    return min(anomalies, key=lambda anomaly: anomaly.shown_at) if anomalies else None
+    return min(anomalies, key=lambda anomaly: anomaly.ended_at) if anomalies else None
 
 
-def name_anomaly(core: Sequence[ClientOperation], history: Sequence[ClientOperation]) -> Anomaly:
-    """Classify and describe a violation of linearizability, such as a stale read. `core` contains
+def name_anomaly(
+    counterexample: Sequence[ClientOperation], history: Sequence[ClientOperation]
+) -> Anomaly:
+    """Classify and describe a violation of linearizability, such as a stale read. `counterexample` contains
     the operations that prove the violation, and `history` contains all operations on the same key.
     """
-    key_history = KeyHistory(core, siblings=False, complete=True)
+    key_history = KeyHistory(counterexample, siblings=False, complete=True)
     stale = key_history.stale()
     if stale:
         worst = min(stale, key=lambda s: s.read.ended)
-        return _describe_missed_write(worst.read, worst.missed, core, history)
+        return _describe_missed_write(worst.read, worst.missed, counterexample, history)
     reads = sorted(key_history.reads, key=lambda read: read.ended)
     for earlier in reads:
         for later in reads:
-            if earlier.ended < later.invoked and earlier.told != later.told:
+            if earlier.ended < later.invoked and earlier.read_values != later.read_values:
                 message = (
                     f"a read of {_format_value(later.key)} returned {_format_read(later)} after an "
                     f"earlier read returned {_format_read(earlier)}, which contradicts the order "
                     "of the writes"
                 )
-                return Anomaly("read went back in time", message, sort_by_start(*core))
-    if len({read.told for read in reads}) > 1:
+                return Anomaly("read went back in time", message, sort_by_start(*counterexample))
+    if len({read.read_values for read in reads}) > 1:
         values = " and ".join(sorted({_format_read(read) for read in reads}))
         message = (
-            f"reads of {_format_value(core[0].key)} returned {values}, which is inconsistent with "
+            f"reads of {_format_value(counterexample[0].key)} returned {values}, which is inconsistent with "
             "every order of the writes"
         )
-        return Anomaly("readers disagree", message, sort_by_start(*core))
-    message = f"these {len(core)} operations on {_format_value(core[0].key)} have no valid order"
-    return Anomaly("no order", message, sort_by_start(*core))
+        return Anomaly("readers disagree", message, sort_by_start(*counterexample))
+    message = f"these {len(counterexample)} operations on {_format_value(counterexample[0].key)} have no valid order"
+    return Anomaly("no order", message, sort_by_start(*counterexample))
 
 
 def _describe_missed_write(
     read: ClientOperation,
     missed: ClientOperation,
-    core: Sequence[ClientOperation],
+    counterexample: Sequence[ClientOperation],
     history: Sequence[ClientOperation],
 ) -> Anomaly:
     observed_writes = [
-        op for op in core if op.kind == "write" and op.possible and op.value in read.told[:1]
+        op
+        for op in counterexample
+        if op.kind == "write" and op.possible and op.value in read.read_values[:1]
     ]
     operations = sort_by_start(read, missed, *observed_writes)
     key, result = _format_value(read.key), _format_read(read)
@@ -132,7 +136,7 @@ def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> boo
     last read after the write returned an older value.
     """
     reads = [op for op in history if op.kind == "read" and op.outcome == "ok"]
-    if any(write.value in read.told for read in reads):
+    if any(write.value in read.read_values for read in reads):
         return False
     last = max(reads, key=lambda read: (read.invoked, read.number))
     key_history = KeyHistory(
@@ -149,11 +153,11 @@ def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> boo
 
 def _might_have_read(read: ClientOperation, write: ClientOperation) -> bool:
     """Return whether `read` might have returned the result of this write or delete."""
-    return write.value in read.told if write.kind == "write" else not read.told
+    return write.value in read.read_values if write.kind == "write" else not read.read_values
 
 
 def _format_read(read: ClientOperation) -> str:
-    return _format_value(read.told[0]) if read.told else "nothing"
+    return _format_value(read.read_values[0]) if read.read_values else "nothing"
 
 
 def _format_value(text: str) -> str:

@@ -53,7 +53,7 @@ class HistoryVerdict(Struct, frozen=True):
     def anomalies(self) -> tuple[Anomaly, ...]:
         """One anomaly for each key that isn't linearizable, in order of occurrence."""
         anomalies = [v.anomaly for v in self.verdicts if v.anomaly is not None]
-        return tuple(sorted(anomalies, key=lambda anomaly: anomaly.shown_at))
+        return tuple(sorted(anomalies, key=lambda anomaly: anomaly.ended_at))
 
 
 def check_linearizable(
@@ -92,14 +92,14 @@ def check_key(
     if anomaly is not None:
         return KeyVerdict(key, "no", len(relevant), 0, anomaly)
     written = {op.value for op in relevant if op.kind == "write"}
-    if any(value not in written for op in relevant for value in op.told):
+    if any(value not in written for op in relevant for value in op.read_values):
         return KeyVerdict(key, "undecided", len(relevant))
     core = find_contradiction(relevant)
     if core:
         return KeyVerdict(key, "no", len(relevant), 0, name_anomaly(core, relevant))
     result = find_order(steps_of(relevant), states_max)
     if result.answer == "no":
-        core = shrink_counterexample(relevant, states_max, HISTORY_CHECK.core_tries_max)
+        core = shrink_counterexample(relevant, states_max, HISTORY_CHECK.shrink_searches_max)
         return KeyVerdict(key, "no", len(relevant), result.states, name_anomaly(core, relevant))
     return KeyVerdict(key, result.answer, len(relevant), result.states)
 
@@ -115,7 +115,7 @@ def with_final_reads(
     history = list(operations)
     number = max((op.number for op in history), default=0)
     history += [
-        ClientOperation(number + index, -index, "read", key, at, at + 1, "ok", told=values)
+        ClientOperation(number + index, -index, "read", key, at, at + 1, "ok", read_values=values)
         for index, (key, values) in enumerate(final.items(), 1)
     ]
     return history

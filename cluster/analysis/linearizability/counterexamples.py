@@ -28,21 +28,21 @@ class ValueCluster(Struct, frozen=True):
     """A group of operations that consists of the only write of a value and all reads of that value."""
 
     operations: tuple[ClientOperation, ...]
-    settled: int
+    earliest_end: int
     """Earliest end time of the operations, by which the value had been written. It is -1 for the
     initial state.
     """
-    needed: int
+    latest_start: int
     """Latest start time of the operations. The value hadn't been overwritten by this time."""
 
     def witnesses(self, other: ValueCluster) -> list[ClientOperation]:
         """Return the operations that prove a violation of linearizability. They show that this
         group of operations must come both before and after the group `other`, which is impossible.
         """
-        after = [op for op in self.operations if op.invoked > other.settled]
+        after = [op for op in self.operations if op.invoked > other.earliest_end]
         witnesses = [op for op in self.operations if op.changes]
-        if self.settled >= 0:
-            witnesses.append(min(self.operations, key=lambda op: op.surely_over))
+        if self.earliest_end >= 0:
+            witnesses.append(min(self.operations, key=lambda op: op.applied_by))
         witnesses.append(min(after, key=lambda op: op.ended or NEVER))
         return witnesses
 
@@ -54,21 +54,21 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
     Return an empty tuple if there is no such pair of values. If there are several pairs, choose the
     pair that occurred first.
     """
-    ranked = sorted(find_value_clusters(operations), key=lambda cluster: cluster.settled)
+    ranked = sorted(find_value_clusters(operations), key=lambda cluster: cluster.earliest_end)
     latest: list[tuple[ValueCluster, ...]] = [()]
-    """Element n contains the two clusters with the latest `needed` time among the first n clusters.
+    """Element n contains the two clusters with the greatest `latest_start` among the first n clusters.
     """
     for cluster in ranked:
-        top = sorted((*latest[-1], cluster), key=lambda c: c.needed, reverse=True)
+        top = sorted((*latest[-1], cluster), key=lambda c: c.latest_start, reverse=True)
         latest.append(tuple(top[:2]))
     best: tuple[int, ValueCluster, ValueCluster] | None = None
     reach = 0
-    for cluster_a in sorted(ranked, key=lambda cluster: cluster.needed):
-        while reach < len(ranked) and ranked[reach].settled < cluster_a.needed:
+    for cluster_a in sorted(ranked, key=lambda cluster: cluster.latest_start):
+        while reach < len(ranked) and ranked[reach].earliest_end < cluster_a.latest_start:
             reach += 1
         for cluster_b in latest[reach]:
-            if cluster_b is not cluster_a and cluster_b.needed > cluster_a.settled:
-                visible_at = max(cluster_a.needed, cluster_b.needed)
+            if cluster_b is not cluster_a and cluster_b.latest_start > cluster_a.earliest_end:
+                visible_at = max(cluster_a.latest_start, cluster_b.latest_start)
                 if best is None or visible_at < best[0]:
                     best = visible_at, cluster_a, cluster_b
     if best is None:
@@ -84,15 +84,15 @@ def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueClus
     groups: dict[str | None, list[ClientOperation]] = {}
     writes: dict[str | None, int] = {}
     for op in operations:
-        value = op.value if op.kind == "write" else next(iter(op.told), None)
+        value = op.value if op.kind == "write" else next(iter(op.read_values), None)
         groups.setdefault(None if op.kind == "delete" else value, []).append(op)
         if op.changes:
-            times = 2 if op.again or op.kind == "delete" else 1
+            times = 2 if op.retried or op.kind == "delete" else 1
             writes[value] = writes.get(value, 0) + times
     return [
         ValueCluster(
             tuple(group),
-            -1 if value is None else min(op.surely_over for op in group),
+            -1 if value is None else min(op.applied_by for op in group),
             max(op.invoked for op in group),
         )
         for value, group in groups.items()
@@ -157,7 +157,9 @@ def _take_prefix(ended: list[ClientOperation], count: int) -> list[ClientOperati
 
 
 def _as_pending(op: ClientOperation) -> ClientOperation:
-    return replace(op.plain(), ended=0, outcome="maybe", again=False) if op.outcome == "ok" else op
+    return (
+        replace(op.plain(), ended=0, outcome="maybe", retried=False) if op.outcome == "ok" else op
+    )
 
 
 def _remove_operations(
@@ -175,13 +177,13 @@ def _remove_operations(
         for op in operations
         if op.number not in numbers
         and not (op.kind == "write" and op.value in values)
-        and not (op.kind == "read" and op.told and op.told[0] in values)
+        and not (op.kind == "read" and op.read_values and op.read_values[0] in values)
     ]
     deletes = [op for op in removed if op.kind == "delete"]
     if not deletes:
         return remaining
     certain_writes = sorted(
-        (d.ended, d.invoked) for d in remaining if d.changes and d.surely_over < NEVER
+        (d.ended, d.invoked) for d in remaining if d.changes and d.applied_by < NEVER
     )
     began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
 
@@ -192,6 +194,6 @@ def _remove_operations(
         between them.
         """
         between = began[bisect_left(certain_writes, (read.invoked, -1))]
-        return any(d.invoked <= read.ended and d.surely_over >= between for d in deletes)
+        return any(d.invoked <= read.ended and d.applied_by >= between for d in deletes)
 
-    return [d for d in remaining if d.kind != "read" or d.told or not may_explain(d)]
+    return [d for d in remaining if d.kind != "read" or d.read_values or not may_explain(d)]

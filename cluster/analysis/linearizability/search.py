@@ -66,13 +66,13 @@ def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
     for op in operations:
         if op.kind == "read":
             if op.outcome == "ok":
-                value = _prefix_value(op.told[0]) if op.told else ABSENT
+                value = _prefix_value(op.read_values[0]) if op.read_values else ABSENT
                 steps.append(OrderedStep(value, True, op.invoked, op.ended))
         elif op.possible:
             value = _prefix_value(op.value) if op.kind == "write" else ABSENT
             ended = op.ended if op.outcome == "ok" else NEVER
             steps.append(OrderedStep(value, False, op.invoked, ended))
-            if op.again:
+            if op.retried:
                 steps.append(OrderedStep(value, False, op.invoked, NEVER))
     return steps
 

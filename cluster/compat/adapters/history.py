@@ -44,12 +44,12 @@ def ended(
     again: bool = False,
 ) -> None:
     operation = self.operations[number]
-    operation.again = again
+    operation.retried = again
     self.end(operation, outcome, at, tuple(map(text_of, told)))
 
 
 def waiting_to_write(self: LoadHistory) -> int | None:
-    return self.waiting_since(changes=True)
+    return self.waiting_since(writes_only=True)
 
 
 def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
@@ -58,7 +58,7 @@ def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
 
 def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperation, ...]:
     for op in history.operations.values():  # A program that edits an `Op` doesn't set this field.
-        op.again = op.changes and op.outcome == "ok" and op.unsure > 1
+        op.retried = op.changes and op.outcome == "ok" and op.unsure > 1
     return tuple(op for op in operations(history) if typed_too or not history.updates(op.key))
 
 

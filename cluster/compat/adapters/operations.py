@@ -145,14 +145,14 @@ class _OpView(_View, Op):
 
     @property
     def saw(self) -> int:
-        return _as_bits(self.log, self.record.key, self.record.saw)
+        return _as_bits(self.log, self.record.key, self.record.dependencies)
 
     @saw.setter
     def saw(self, bits: int) -> None:
         writes = self.log.changes.get(self.record.key, ())
-        self.record.saw = ()
+        self.record.dependencies = ()
         while missing := bits & ~self.saw:  # A record omits indirect dependencies.
-            self.record.saw += (writes[missing.bit_length() - 1].number,)
+            self.record.dependencies += (writes[missing.bit_length() - 1].number,)
 
     @property
     def read(self) -> Versions | None:
@@ -161,7 +161,7 @@ class _OpView(_View, Op):
     @read.setter
     def read(self, versions: Versions | None) -> None:
         self.record.read = versions
-        self.record.told = () if versions is None else values_of(versions)
+        self.record.read_values = () if versions is None else values_of(versions)
 
     @property
     def acks(self) -> int:
@@ -209,7 +209,7 @@ def _as_bits(log: OperationLog[Any], key: str, numbers: Iterable[int]) -> int:
     seen, bits = set(numbers), 0
     for bit, write in reversed(list(enumerate(log.changes.get(key, ())))):
         if write.number in seen:
-            seen.update(write.saw)
+            seen.update(write.dependencies)
             bits |= 1 << bit
     return bits
 

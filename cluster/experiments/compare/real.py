@@ -116,7 +116,7 @@ class FactSubscriptions:
         since: tuple[int, int] | None = None
         while True:
             try:
-                async with HttpApiClient(lab.nodes.get(name).window) as client:
+                async with HttpApiClient(lab.nodes.get(name).http_address) as client:
                     async for facts in client.facts(since):
                         for fact in facts:
                             since = (fact.epoch, fact.seq)
@@ -315,7 +315,7 @@ class RealComparison:
         )
 
     async def _node_snapshot(self, name: str) -> SnapshotTaken:
-        return await _fetch_snapshot(self._lab.nodes.get(NodeId(name)).window)
+        return await _fetch_snapshot(self._lab.nodes.get(NodeId(name)).http_address)
 
     # --- faults --------------------------------------------------------------------------------
 

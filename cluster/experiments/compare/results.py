@@ -128,7 +128,7 @@ class ArchitectureResult(Struct, frozen=True):
         """Fraction of all partition replicas that moved. It can exceed 1 if replicas moved
         repeatedly.
         """
-        return self.moved.places_share
+        return self.moved.replicas_share
 
 
 class Comparison(Struct, frozen=True):
@@ -184,8 +184,10 @@ def result_violations(result: ArchitectureResult) -> list[str]:
         violations.append(
             f"could not read back {measures.unread} acknowledged writes at the end of the run"
         )
-    if measures.nowhere_count:
-        violations.append(f"returned {measures.nowhere_count} values that no client had written")
+    if measures.unexplained_count:
+        violations.append(
+            f"returned {measures.unexplained_count} values that no client had written"
+        )
     if result.split_terms:
         terms = ", ".join(map(str, result.split_terms))
         violations.append(f"had writes acknowledged by two masters in term {terms}")

@@ -104,10 +104,10 @@ class OwnerMoves:
         current = count_moves(self.last, self.last)
         return KeyMoves(
             keys=current.keys,
-            places=current.places,
+            replicas=current.replicas,
             keys_moved=sum(step.keys_moved for step in self._steps),
-            places_moved=sum(step.places_moved for step in self._steps),
-            needlessly=sum(step.needlessly for step in self._steps),
+            replicas_moved=sum(step.replicas_moved for step in self._steps),
+            avoidable_moves=sum(step.avoidable_moves for step in self._steps),
         )
 
 
@@ -301,7 +301,7 @@ def run_history(
     """
     return RunHistory(
         operations=clients.finished_operations(),
-        reigns=master_spans,
+        master_spans=master_spans,
         final=final,
         owners_before=moves.first,
         owners_after=moves.last,
@@ -334,7 +334,7 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
         during=_count_outcomes(fault_span[0], during),
         asked=per_node,
         moved=run.moves.total(),
-        reigns=evidence.reigns,
+        reigns=evidence.master_spans,
         discards=run.discards,
         commit_terms=len(terms),
         split_terms=tuple(sorted(term for term, masters in terms.items() if len(masters) > 1)),

@@ -106,8 +106,8 @@ def _describe_anomalies(result: ArchitectureResult) -> list[str]:
         parts.append(
             f"{_format_read_count(result.measures.stale_count)} missed an acknowledged write"
         )
-    if result.measures.nowhere_count:
-        parts.append(f"returned {result.measures.nowhere_count:,} values that no client wrote")
+    if result.measures.unexplained_count:
+        parts.append(f"returned {result.measures.unexplained_count:,} values that no client wrote")
     if result.split_terms:
         parts.append(f"had two masters in {len(result.split_terms)} terms")
     return parts
@@ -119,4 +119,4 @@ def _format_read_count(count: int) -> str:
 
 def _describe_moves(result: ArchitectureResult) -> list[str]:
     share = percent(result.moved_share)
-    return [f"moved {share} of all replicas"] if result.moved.places_moved else []
+    return [f"moved {share} of all replicas"] if result.moved.replicas_moved else []

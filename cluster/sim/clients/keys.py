@@ -106,7 +106,7 @@ class KeyLog(OperationLog[KeyOperation]):
                 key=key,
                 invoked=at,
                 value=str(amount) if kind == "count" else value,
-                saw=self.seen(key, values, deleted=deleted),
+                dependencies=self.seen(key, values, deleted=deleted),
                 repeatable=kind not in UPDATES,
                 amount=amount,
                 context=read.context,
@@ -175,7 +175,7 @@ class KeyClients(Clients[KeyOperation]):
         if op.ended and op.outcome == "maybe" and not op.unsure:
             op.outcome = "failed"
         if self.public_client is None:  # The public client's attempts are all the same write.
-            op.again = op.changes and op.outcome == "ok" and op.unsure > 1
+            op.retried = op.changes and op.outcome == "ok" and op.unsure > 1
 
     def _acknowledged(self, op: KeyOperation, values: tuple[str, ...]) -> None:
         if op.outcome != "ok":

@@ -199,7 +199,7 @@ class QuizClients(KeyClients):
             remaining -= 1
             entry = self._ledger[op.client]
             acceptable = {entry.acknowledged, *entry.possible}
-            missing += op.outcome == "ok" and not acceptable & set(op.told)
+            missing += op.outcome == "ok" and not acceptable & set(op.read_values)
             if not remaining and self._calm():
                 self.audited, self._unreadable = len(chosen), missing
                 self.audits += 1

@@ -139,8 +139,8 @@ class HistoryInvariant(Invariant):
                     "write-lost",
                 )
             self.excused += 1
-        if measures.nowhere:
-            first = measures.nowhere[0]
+        if measures.unexplained:
+            first = measures.unexplained[0]
             raise InvariantBrokenError(
                 "judged",
                 f"{first.value!r} was found in {first.key!r}, but {first.why}",
@@ -214,7 +214,7 @@ def _superseded(changes: list[KeyOperation]) -> set[int]:
     superseded: set[int] = set()
     for op in reversed(changes):  # An operation can only have seen earlier ones.
         if op.possible or op.number in superseded:
-            superseded.update(op.saw)
+            superseded.update(op.dependencies)
     return superseded
 
 
@@ -270,7 +270,7 @@ class OnceInvariant(Invariant):
             for write in writes
             if write is not None and write.outcome == "ok"
             for change in self.log.changes[key]
-            if change.outcome == "ok" and write.number in change.saw
+            if change.outcome == "ok" and write.number in change.dependencies
         ]
 
     def _report(self, write: KeyOperation, change: KeyOperation, where: str) -> None:

@@ -50,10 +50,10 @@ from tui.view.model import LAB
 
 Tell = Callable[[], tuple[Fact, ...]]
 AT = START + 5 * SECOND
-"""Time of the event in a `lively` cluster."""
+"""Time at which the tests inject a fault into a running cluster."""
 
 
-def book_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
+def incident_log_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
     book = IncidentLog()
     for fact in facts:
         if fact.at <= until:
@@ -63,7 +63,7 @@ def book_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
 
 @cache
 def incident_at(at: int, tell: Tell = story) -> Incident:
-    (incident,) = book_of(tell(), at).incidents
+    (incident,) = incident_log_of(tell(), at).incidents
     return incident
 
 
@@ -73,7 +73,7 @@ def wait_of(stage: IncidentStage) -> str:
 
 
 def only(facts: Iterable[Fact]) -> Incident:
-    (incident,) = book_of(facts).incidents
+    (incident,) = incident_log_of(facts).incidents
     return incident
 
 
@@ -81,7 +81,7 @@ def only(facts: Iterable[Fact]) -> Incident:
 
 
 def test_healthy_cluster_has_no_incidents() -> None:
-    assert book_of(story(), QUIET).incidents == ()
+    assert incident_log_of(story(), QUIET).incidents == ()
 
 
 def test_kill_opens_an_incident_before_it_is_detected() -> None:
@@ -214,8 +214,8 @@ def test_silent_and_hints_stages_take_their_causes_from_milestones() -> None:
 
 def test_missed_probe_before_the_first_suspicion_is_added_to_the_incident() -> None:
     unknown = [f for f in story() if f.node != LAB]
-    assert book_of(unknown, KILLED + 290 * MS).incidents == ()
-    (incident,) = book_of(unknown, SUSPECTED).incidents
+    assert incident_log_of(unknown, KILLED + 290 * MS).incidents == ()
+    (incident,) = incident_log_of(unknown, SUSPECTED).incidents
     assert incident.fault == ""
     assert incident.milestone("fault").at == 0
     assert incident.milestone("missed probe").at == KILLED + 280 * MS
@@ -291,7 +291,7 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
                 teller.believe(node, at, teller.claim(N4, state, "n2"), "timer")
         teller.beat(off + 250 * MS, returned)
         teller.start(N4, returned)
-        # The peers detect the return before the lab does, and one peer is first.
+        # The peers see n4 alive before the lab reports its process, and n1 reports first.
         for node in others:
             teller.believe(node, returned + 20 * MS, teller.claim(N4, ALIVE), "pushpull", N4)
             teller.believe(N4, returned + 140 * MS, teller.claim(node, ALIVE), "boot")
@@ -334,7 +334,7 @@ def test_false_alarm_ends_when_its_hints_are_delivered() -> None:
         teller.beat(AT + 1_750 * MS, AT + 3 * SECOND)
 
     facts = lively(blink)
-    (returning,) = book_of(facts, AT + 1_550 * MS).incidents
+    (returning,) = incident_log_of(facts, AT + 1_550 * MS).incidents
     assert returning.stage("returned").open
     assert wait_of(returning.stage("returned")) == "hints-delivered n2"
     assert extract_data(returning.stage("returned").waiting_on)[:2] == ["7", "7"]
@@ -369,7 +369,7 @@ def test_graceful_leave_is_not_an_incident() -> None:
         teller.down.add(N4)
         teller.beat(AT + 500 * MS, AT + 2 * SECOND)
 
-    assert book_of(lively(leave)).incidents == ()
+    assert incident_log_of(lively(leave)).incidents == ()
 
 
 def test_crash_without_an_injected_fault_is_an_incident() -> None:
@@ -423,7 +423,7 @@ def test_two_failures_have_separate_incidents() -> None:
         for claim in suspect:
             teller.spread(AT + 800 * MS, claim, [(0, "n1", ""), (40, "n3", "n1"), (80, "n5", "n3")])
 
-    book = book_of(lively(two))
+    book = incident_log_of(lively(two))
     assert [i.subject for i in book.incidents] == ["n4", "n2"]
     assert book.open_for(N4) is not None
 
@@ -445,7 +445,7 @@ def test_stale_view_of_a_restarted_node_does_not_mark_another_node_as_back() -> 
         teller.believe(n2, AT + 2_500 * MS, teller.claim(N4, DEAD_STATE, "n1"), "pushpull")
         teller.beat(AT + 2_500 * MS, AT + 3 * SECOND)
 
-    book = book_of(fact for fact in lively(two) if fact.node != LAB)
+    book = incident_log_of(fact for fact in lively(two) if fact.node != LAB)
     (record,) = (incident for incident in book.incidents if incident.subject == N4)
     assert not record.ended
     assert not record.stage("back").began
@@ -453,7 +453,7 @@ def test_stale_view_of_a_restarted_node_does_not_mark_another_node_as_back() -> 
 
 @pytest.mark.slow
 def test_partition_opens_incidents_for_the_minority_side() -> None:
-    book = book_of(split_story())
+    book = incident_log_of(split_story())
     assert [(i.subject, i.fault) for i in book.incidents] == [
         ("n1", "partition"),
         ("n2", "partition"),
@@ -468,7 +468,7 @@ def test_suspicions_of_an_isolated_node_open_no_incidents() -> None:
             teller.believe(N4, AT + 400 * MS, teller.claim(node, SUSPECT, "n4"), "probe")
             teller.believe(node, AT + 420 * MS, teller.claim(N4, SUSPECT, node), "probe")
 
-    assert [i.subject for i in book_of(lively(isolate)).incidents] == [N4]
+    assert [i.subject for i in incident_log_of(lively(isolate)).incidents] == [N4]
 
 
 @pytest.mark.slow
@@ -484,13 +484,13 @@ def test_accusation_from_the_minority_side_opens_no_incident() -> None:
     assert belief.claim.accuser == "n1"
     hearsay = MemberChanged(replace(belief.claim, state=SUSPECT), ALIVE, "pushpull", NodeId("n1"))
     told = replace(last, seq=last.seq + 1, at=end + 100 * MS, payload=hearsay)
-    assert [i.subject for i in book_of([*facts, told]).incidents] == ["n1", "n2"]
+    assert [i.subject for i in incident_log_of([*facts, told]).incidents] == ["n1", "n2"]
 
 
 def test_second_kill_closes_the_incident_of_the_previous_epoch() -> None:
     facts = [f for f in story() if f.at <= STARTED + 700 * MS]
     again = Fact(LAB, START + 1, 1, STARTED + 800 * MS, 0, FaultInjected("kill", N4))
-    first, second = book_of([*facts, again]).incidents
+    first, second = incident_log_of([*facts, again]).incidents
     assert first.ended == STARTED + 800 * MS
     assert second.epoch > first.epoch
     assert not second.ended
@@ -499,7 +499,7 @@ def test_second_kill_closes_the_incident_of_the_previous_epoch() -> None:
 def test_number_of_retained_incidents_is_bounded() -> None:
     teller = Teller()
     opening(teller, START + 2 * SECOND)
-    book = book_of(teller.sorted())
+    book = incident_log_of(teller.sorted())
     for round_ in range(INCIDENTS_MAX + 5):
         at = START + (10 + round_) * SECOND
         born = Fact(N4, at, 1, at, 0, NodeStarted("demo", 9, 0))

@@ -11,7 +11,7 @@ def has_an_order(operations: tuple[ClientOperation, ...]) -> bool:
     """Return whether a valid order exists. The search is exponential, so keep histories small."""
     due = [d for d in operations if d.outcome == "ok"]
     maybe = [d for d in operations if d.outcome == "maybe" and d.changes]
-    maybe += [d for d in due if d.again]
+    maybe += [d for d in due if d.retried]
     return any(
         explains(order, len(due))
         for bits in range(1 << len(maybe))
@@ -30,7 +30,7 @@ def explains(order: tuple[tuple[ClientOperation, int], ...], due: int) -> bool:
             return False
         latest_start = max(latest_start, op.invoked)
         if op.kind == "read":
-            if op.told != held:
+            if op.read_values != held:
                 return False
         else:
             held = (op.value,) if op.kind == "write" else ()

@@ -26,13 +26,13 @@ from tests.analysis.histories import count, delete, read, refused, story, twice,
 from tests.analysis.linearizability.every_order import has_an_order
 
 
-def judged(*operations: ClientOperation, complete: bool = True) -> KeyVerdict:
+def check_history(*operations: ClientOperation, complete: bool = True) -> KeyVerdict:
     return check_key("k", list(story(*operations)), complete=complete)
 
 
 def anomaly(*operations: ClientOperation) -> tuple[str, list[int]]:
     """Return the name of the anomaly and the numbers of the operations that show it."""
-    verdict = judged(*operations)
+    verdict = check_history(*operations)
     assert verdict.linearizable == "no"
     assert verdict.anomaly is not None
     print(verdict.anomaly.sentence)
@@ -40,7 +40,7 @@ def anomaly(*operations: ClientOperation) -> tuple[str, list[int]]:
 
 
 def fine(*operations: ClientOperation) -> bool:
-    verdict = judged(*operations)
+    verdict = check_history(*operations)
     assert (verdict.linearizable == "no") == (verdict.anomaly is not None)
     return verdict.linearizable == "yes"
 
@@ -197,8 +197,8 @@ def test_keys_are_checked_separately_and_counters_are_skipped() -> None:
 
 def test_incomplete_history_with_an_unexplained_value_is_undecided() -> None:
     ops = write("a", 0, 10), read(20, 30, "x")
-    assert judged(*ops, complete=False).linearizable == "undecided"
-    assert judged(*ops).linearizable == "no"
+    assert check_history(*ops, complete=False).linearizable == "undecided"
+    assert check_history(*ops).linearizable == "no"
 
 
 def test_final_values_are_included_in_the_check() -> None:
@@ -281,7 +281,7 @@ def test_injected_stale_read_is_detected() -> None:
         if not late:
             continue
         place, read_, old = Random(seed).choice(late)
-        operations[place] = replace(read_, told=(old.value,))
+        operations[place] = replace(read_, read_values=(old.value,))
         verdict = check_key("k", operations)
         assert verdict.linearizable == "no"
         assert verdict.anomaly is not None
@@ -384,11 +384,15 @@ def test_anomalies_late_in_a_long_history_are_found_quickly() -> None:
     seed = 4
     print(f"seed {seed}")
     operations = list(sequential(Random(seed), 2_000, 8, sure_deletes=True))
-    reads = [place for place, op in enumerate(operations) if op.kind == "read" and op.told]
+    reads = [place for place, op in enumerate(operations) if op.kind == "read" and op.read_values]
     names: list[str] = []
     for place in reads[-30::3]:
         # An empty read requires a search, because any delete could explain it.
-        wrong = [*operations[:place], replace(operations[place], told=()), *operations[place + 1 :]]
+        wrong = [
+            *operations[:place],
+            replace(operations[place], read_values=()),
+            *operations[place + 1 :],
+        ]
         began = process_time()
         verdict = check_key("k", wrong)
         took = process_time() - began

@@ -61,7 +61,7 @@ def test_join_moves_most_replicas_under_modulo_hashing_and_few_on_the_ring() -> 
     modulo, ring = row("grow-5-to-6", "primary"), row("grow-5-to-6", "masterless")
     assert 0.7 < modulo.moved_share < 0.9  # Adding a fifth worker moves 80% of the keys.
     assert 1 / 6 <= ring.moved_share < 0.25
-    assert row("grow-5-to-6", "single").moved.places_moved == 0
+    assert row("grow-5-to-6", "single").moved.replicas_moved == 0
     assert modulo.measures.lost_count == ring.measures.lost_count == 0
 
 

@@ -48,11 +48,11 @@ class Players:
         self.answered = self.failed = 0
         self.latencies: list[float] = []
         self.why: dict[str, int] = {}
-        """Errors of the failed calls."""
+        """Number of failed calls, by error."""
         self._playing: list[asyncio.Task[None]] = []
         self._stop = False
         self.news = asyncio.Event()
-        """Set with every answer."""
+        """Event that is set whenever a player submits an answer."""
 
     def _client(self) -> PeerClient:
         door = self._rng.choice(self._doors())

@@ -60,7 +60,7 @@ def test_observed_tombstones_and_values_map_to_their_operations() -> None:
     delete = log.begin_operation(1, "delete", "r1", 20, read=versions(first.value.encode()))
     log.begin_operation(1, "write", "r2", 25)
     last = log.begin_operation(1, "write", "r1", 30, read=versions(None))
-    assert (delete.saw, last.saw) == ((first.number,), (delete.number,))
+    assert (delete.dependencies, last.dependencies) == ((first.number,), (delete.number,))
 
 
 def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() -> None:

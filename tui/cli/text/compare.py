@@ -213,7 +213,7 @@ def _row(row: ArchitectureResult) -> dict[str, Any]:
         "writes_unreadable": measures.unread,
         "reads": measures.reads,
         "stale_reads": measures.stale_count,
-        "values_from_nowhere": measures.nowhere_count,
+        "values_from_nowhere": measures.unexplained_count,
         "dual_master_s": measures.dual_master_us / SECOND,
         "reigns": [
             {"node": r.node, "term": r.term, "from_s": r.began / SECOND, "to_s": r.ended / SECOND}
@@ -225,8 +225,8 @@ def _row(row: ArchitectureResult) -> dict[str, Any]:
         ],
         "terms_with_writes": row.commit_terms,
         "terms_with_two_masters": list(row.split_terms),
-        "places_moved": row.moved.places_moved,
-        "places": row.moved.places,
+        "places_moved": row.moved.replicas_moved,
+        "places": row.moved.replicas,
         "places_moved_share": round(row.moved_share, 4),
         "one_register": {
             "answer": row.single.answer,

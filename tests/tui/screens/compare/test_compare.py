@@ -74,7 +74,7 @@ def row(name: ArchitectureName) -> ArchitectureResult:
         measures=measures,
         during=OutcomeCounts(HURT[0]),
         asked=(),
-        moved=KeyMoves(places=192, places_moved=265 if name == "primary" else 0),
+        moved=KeyMoves(replicas=192, replicas_moved=265 if name == "primary" else 0),
         discards=(),
         master=NodeId("n1"),
         reigns=() if name == "masterless" else (MasterSpan(NodeId("n1"), 1, 1),),
