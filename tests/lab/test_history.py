@@ -6,12 +6,12 @@ from cluster.analysis.availability import Outage
 from cluster.analysis.linearizability.check import check_linearizable
 from cluster.analysis.measures import measure
 from cluster.lab.quiz_load import LoadHistory
-from tests.lab.test_workload import Board, made, until
+from tests.lab.test_workload import Board, new_workload, until
 
 
 async def test_history_without_losses_reports_none() -> None:
     board = Board()
-    workload = made(board, [], keys_max=40, kept_max=10_000)
+    workload = new_workload(board, [], keys_max=40, kept_max=10_000)
     workload.start()
     await until(lambda: workload.acknowledged >= 100)
     await workload.pause()
@@ -36,7 +36,7 @@ async def test_history_without_losses_reports_none() -> None:
 
 async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
     board = Board()
-    workload = made(board, [], kept_max=10_000)
+    workload = new_workload(board, [], kept_max=10_000)
     workload.start()
     await until(lambda: workload.acknowledged >= 30)
     await workload.pause()
@@ -53,7 +53,7 @@ async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
 async def test_rejections_count_as_failed_and_unknown_outcomes_as_maybe() -> None:
     board = Board()
     board.broken = {"n1": "refused", "n2": "maybe", "n3": "refused"}
-    workload = made(board, [], kept_max=10_000)
+    workload = new_workload(board, [], kept_max=10_000)
     workload.start()
     await until(lambda: workload.maybe >= 5)
     board.broken["n2"] = "refused"
@@ -68,7 +68,7 @@ async def test_rejections_count_as_failed_and_unknown_outcomes_as_maybe() -> Non
 async def test_write_retried_after_an_unknown_outcome_is_marked_as_repeatable() -> None:
     board = Board()
     board.broken = {"n2": "maybe"}
-    workload = made(board, [], kept_max=10_000, avoid_us=0)
+    workload = new_workload(board, [], kept_max=10_000, avoid_us=0)
     workload.start()
     await until(lambda: workload.acknowledged >= 30)
     await workload.pause()
@@ -82,7 +82,7 @@ async def test_write_retried_after_an_unknown_outcome_is_marked_as_repeatable() 
 
 async def test_totals_are_counted_without_keeping_operations_by_default() -> None:
     board = Board()
-    workload = made(board, [])
+    workload = new_workload(board, [])
     workload.start()
     await until(lambda: workload.acknowledged >= 30)
     await workload.pause()

@@ -52,7 +52,7 @@ class Players:
         self._playing: list[asyncio.Task[None]] = []
         self._stop = False
         self.news = asyncio.Event()
-        """Event that is set whenever a player submits an answer."""
+        """Event that is set whenever an answer is acknowledged."""
 
     def _client(self) -> PeerClient:
         door = self._rng.choice(self._doors())
