@@ -7,7 +7,8 @@ import pytest
 from cluster.api.http_client import HttpApiClient
 from cluster.values.members import NodeId
 from tests.real.stage import Stage, now, stage
-from tui.status.health.alarms import alarms, lost_disks
+from tui.status.health.alarms import alarms
+from tui.status.health.checks import lost_disks
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
 
