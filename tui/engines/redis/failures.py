@@ -66,11 +66,7 @@ _ERROR_REPLIES: Final[dict[RedisErrorCode, tuple[str, ...]]] = {  # verbatim
 }
 """Fragments of the server's error replies, in lower case. The first match applies."""
 _REJECTIONS: Final[dict[RedisErrorCode, tuple[PollErrorKind, str, str]]] = {
-    "cluster-disabled": (
-        "wrong-protocol",
-        "{at} is a standalone Redis server",
-        _ONLY_CLUSTER,
-    ),
+    "cluster-disabled": ("wrong-protocol", "{at} is a standalone Redis server", _ONLY_CLUSTER),
     "no-permission": (
         "auth",
         "the user lacks permission on {at}",

@@ -249,10 +249,7 @@ NEWEST_LINKS: Final = build_program(
         (
             "Newest",
             call(
-                "lists",
-                "map",
-                function_reference("lists", "max", 1),
-                process_values("links", [0]),
+                "lists", "map", function_reference("lists", "max", 1), process_values("links", [0])
             ),
         ),
     ),

@@ -10,9 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.engines.erlang.dist.handshake import (
-    ErlangError,
-)
+from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount
 from tui.engines.erlang.rabbitmq.reader import read_broker

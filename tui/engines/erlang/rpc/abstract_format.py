@@ -58,12 +58,7 @@ def call(module: str, function: str, *arguments: Term) -> Term:
 def function_reference(module: str, function: str, arity: int) -> Term:
     """Return the Erlang syntax tree (abstract form) for `fun Module:Function/Arity`."""
     assert (module, function, arity) in READS
-    reference = (
-        Atom("function"),
-        literal(Atom(module)),
-        literal(Atom(function)),
-        literal(arity),
-    )
+    reference = (Atom("function"), literal(Atom(module)), literal(Atom(function)), literal(arity))
     return (Atom("fun"), 1, reference)
 
 

@@ -66,11 +66,7 @@ def _ending_with(*names: str) -> tuple[Arguments, ...]:
 
 
 HORDE_NAMES: Final[Term] = [
-    (
-        (Atom("$1"), Atom("$2"), Atom("_")),
-        [],
-        [((Atom("$1"), (Atom("node"), Atom("$2"))),)],
-    )
+    ((Atom("$1"), Atom("$2"), Atom("_")), [], [((Atom("$1"), (Atom("node"), Atom("$2"))),)])
 ]
 """A match specification that returns each name in a Horde registry with the node of its process."""
 LOCAL_HORDE_NAMES: Final[Term] = [

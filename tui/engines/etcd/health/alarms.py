@@ -8,9 +8,7 @@ from typing import Final
 from cluster.values.findings import Finding
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.health.poll_result import PollResult
-from tui.engines.findings import (
-    CandidateFinding,
-)
+from tui.engines.findings import CandidateFinding
 from tui.view.format import joined, size
 
 NEARLY_FULL: Final = 0.95

@@ -11,9 +11,7 @@ from cluster.values.findings import Finding
 from tui.engines.checks import lost_quorum_finding
 from tui.engines.etcd.client import SETTLES_US, SLOW_S
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
-from tui.engines.findings import (
-    CandidateFinding,
-)
+from tui.engines.findings import CandidateFinding
 from tui.view.format import duration, joined
 
 SLOW_US: Final = 3_000_000

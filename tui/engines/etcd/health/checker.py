@@ -33,11 +33,7 @@ from tui.engines.etcd.health.membership import (
     check_missing,
 )
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
-from tui.engines.findings import (
-    CandidateFinding,
-    FindingTracker,
-    mark_clients_served,
-)
+from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
 from tui.view.format import duration, joined
 
 NEWS_US: Final = 15_000_000

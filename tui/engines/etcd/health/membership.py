@@ -10,10 +10,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.etcd.client import SETTLES_US, EtcdMember
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
-from tui.engines.findings import (
-    CandidateFinding,
-    unknown_address_finding,
-)
+from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.view.format import joined
 
 

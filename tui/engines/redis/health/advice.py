@@ -11,12 +11,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import NodesLine, number
-from tui.engines.redis.slots import (
-    PollResult,
-    host_and_port,
-    is_one_slot,
-    slots_text,
-)
+from tui.engines.redis.slots import PollResult, host_and_port, is_one_slot, slots_text
 from tui.view.format import counted, joined
 
 

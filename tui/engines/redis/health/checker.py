@@ -23,22 +23,13 @@ from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_
 from tui.engines.redis.health.combiner import ReplyCombiner
 from tui.engines.redis.health.loss_tracker import LossTracker
 from tui.engines.redis.health.migrations import MigrationTracker
-from tui.engines.redis.health.ownership import (
-    check_disputed_slots,
-    check_two_clusters,
-)
+from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
 from tui.engines.redis.health.queries import check_rejected_queries, check_unresponsive_masters
 from tui.engines.redis.health.rejections import PermissionErrors, WriteErrors, check_paused_writes
 from tui.engines.redis.health.replicas import check_replicas
 from tui.engines.redis.health.resync import ResyncLoops
-from tui.engines.redis.replies import (
-    pause_possible,
-)
-from tui.engines.redis.slots import (
-    Outage,
-    PollResult,
-    RedisNodeAnswers,
-)
+from tui.engines.redis.replies import pause_possible
+from tui.engines.redis.slots import Outage, PollResult, RedisNodeAnswers
 
 COUNTED_US: Final = 1_500_000
 """Time within which all counters are refreshed."""

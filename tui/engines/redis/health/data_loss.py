@@ -123,10 +123,7 @@ def check_unreplicated_writes(
     if not successors or not poll.answers.keys() >= {*successors.values()}:
         return
     sent = (
-        max(
-            (a.offsets[old].offset for a in poll.answers.values() if old in a.offsets),
-            default=0,
-        )
+        max((a.offsets[old].offset for a in poll.answers.values() if old in a.offsets), default=0)
         for old in successors
     )
     began = [

@@ -25,15 +25,8 @@ from tui.engines.redis.health.data_loss import (
     takeover_finding,
     with_unexpired_keys,
 )
-from tui.engines.redis.replies import (
-    SlotRange,
-)
-from tui.engines.redis.slots import (
-    FEW_KEYS,
-    LASTS_US,
-    PollResult,
-    RedisNodeAnswers,
-)
+from tui.engines.redis.replies import SlotRange
+from tui.engines.redis.slots import FEW_KEYS, LASTS_US, PollResult, RedisNodeAnswers
 from tui.view.format import counted
 
 LOSS_REPORTED_US: Final = 3_600_000_000

@@ -11,18 +11,9 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.health.ownership import (
-    lacking_slots,
-)
-from tui.engines.redis.replies import (
-    number,
-)
-from tui.engines.redis.slots import (
-    LASTS_US,
-    PollResult,
-    ranges_of,
-    slots_and_verb,
-)
+from tui.engines.redis.health.ownership import lacking_slots
+from tui.engines.redis.replies import number
+from tui.engines.redis.slots import LASTS_US, PollResult, ranges_of, slots_and_verb
 from tui.view.format import joined
 
 PACE_UNKNOWN_US: Final = 60_000_000

@@ -10,16 +10,8 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import parse_key_count
-from tui.engines.redis.replies import (
-    calls,
-    denied_calls,
-    number,
-)
-from tui.engines.redis.slots import (
-    LASTS_US,
-    PollResult,
-    slots_text,
-)
+from tui.engines.redis.replies import calls, denied_calls, number
+from tui.engines.redis.slots import LASTS_US, PollResult, slots_text
 from tui.view.format import joined, size
 
 PAUSED_US: Final = 2_000_000

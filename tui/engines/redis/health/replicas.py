@@ -9,10 +9,7 @@ from typing import Final
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.queries import down_node_clauses
-from tui.engines.redis.replies import (
-    NodesLine,
-    number,
-)
+from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import (
     CHECK_ANNOUNCED_PORT,
     LASTS_US,
