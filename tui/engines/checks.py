@@ -11,7 +11,7 @@ from tui.engines.errors import NO_SERVER_KINDS, UNRESPONSIVE, PollError
 from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.engines.poll import PolledNode
 from tui.engines.poller import Endpoint, Reply
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 SETTLE_US: Final = 1_000_000
 """Microseconds that a node must fail before it is reported, so that its peers can notice first."""
@@ -94,7 +94,7 @@ def check_versions(versions: Mapping[NodeId, str]) -> Iterator[CandidateFinding]
         by_version.setdefault(version, []).append(name)
     if len(by_version) > 1:
         impact = ", ".join(
-            f"{joined(names)} {'runs' if len(names) == 1 else 'run'} {version}"
+            f"{with_verb(names, 'runs', 'run')} {version}"
             for version, names in sorted(by_version.items())
         )
         names = tuple(sorted(versions))

@@ -13,11 +13,11 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
 from tui.engines.cassandra.replies import STOPPED
-from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent, subject
+from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent
 from tui.engines.checks import quorum_of
 from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 
 DISAGREEMENT_US: Final = 3_000_000
 """Microseconds for which nodes may disagree, because each one runs its own failure detector."""
@@ -155,7 +155,9 @@ def _quorum_finding(
     more += len(group.names) - 1
     short = f"{start} {group.names[0]} and {more:,} more" if more else f"{start} {group.label}"
     stopped = [name for name in names if name in state.down]
-    brief = f"{subject(names)} {'down' if len(stopped) == len(names) else 'unreachable'}"
+    brief = (
+        f"{with_verb(names, 'is', 'are')} {'down' if len(stopped) == len(names) else 'unreachable'}"
+    )
     cause = f"{brief} ({_qualifiers(state, names)})"
     live = state.owners.keys() - state.down
     if not dc and (lost := under_replicated_ranges(group.layout, live, 1).share):
@@ -174,7 +176,7 @@ def _quorum_finding(
 def _dead_owner_finding(
     state: ClusterState, dead: tuple[NodeId, ...], *, clients_fail: bool
 ) -> Finding:
-    brief = f"{subject(dead)} down"
+    brief = f"{with_verb(dead, 'is', 'are')} down"
     tokens = sum(len(state.owners[name].tokens) for name in dead)
     owned = (
         f"{'owns' if len(dead) == 1 else 'own'} {counted(tokens, 'token') if tokens else 'tokens'}"
@@ -220,7 +222,7 @@ def _check_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
     if not accusers:
         return
     cause = "; ".join(
-        f"{subject(names, 'sees', 'see')} {joined(accused)} as down"
+        f"{with_verb(names, 'sees', 'see')} {joined(accused)} as down"
         for accused, names in list(accusers.items())[:3]
     )
     if any(
@@ -255,7 +257,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             rows = [state.gossip[name] for name in names if name in state.gossip]
             started_s = max((row.generation or 0 for row in rows), default=0)
             if state.at - started_s * 1_000_000 < STARTUP_US:
-                short_step = f"wait until {subject(names, 'has', 'have')} started"
+                short_step = f"wait until {with_verb(names, 'has', 'have')} started"
                 step = f"{short_step}; if the port stays closed, {step}"
         finding = Finding(
             "member-away", f"Clients can't connect to {joined(names)}", cause, names,
@@ -314,7 +316,7 @@ def _recovery_step(
         verbs[RECONNECT] = f"restore the network connection from {source} to the storage port of"
     step = ", and ".join(f"{verbs[action]} {joined(nodes)}" for action, nodes in steps.items())
     if (newcomers := state.unlisted_peers()) and not steps.keys() <= {RECONNECT, AWAIT_REPLACEMENT}:
-        return f"unless {subject(newcomers)} starting as a replacement, {step}"
+        return f"unless {with_verb(newcomers, 'is', 'are')} starting as a replacement, {step}"
     return step
 
 

@@ -235,11 +235,9 @@ def _parse_address(text: str) -> tuple[str, int]:
 
 def _normalized(row: GossipRow) -> GossipRow:
     text = row.native_address_and_port
-    return (
-        replace(row, native_address_and_port=_format_address(*_parse_address(text)))
-        if text
-        else row
-    )
+    if not text:
+        return row
+    return replace(row, native_address_and_port=_format_address(*_parse_address(text)))
 
 
 def _name_resolver(members: Iterable[tuple[str, int]]) -> Callable[[str, int], NodeId]:

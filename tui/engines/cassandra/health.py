@@ -12,9 +12,9 @@ from cluster.values.observed import SkippedCheck
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
 from tui.engines.cassandra.replies import micros
-from tui.engines.cassandra.state import ClusterState, ordered, percent, subject
+from tui.engines.cassandra.state import ClusterState, ordered, percent
 from tui.engines.findings import CandidateFinding
-from tui.view.format import counted, duration, joined
+from tui.view.format import counted, duration, joined, with_verb
 from tui.view.ring_ranges import shares
 
 CONVERGES_US: Final = 3_500_000
@@ -45,7 +45,7 @@ def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
         disputed = ordered({node.name for node in listed.symmetric_difference(common)})
         yield Finding(
             "owners-disagree", "Requests can reach the wrong replicas",
-            f"{subject(others, 'has', 'have')} other tokens for {joined(disputed)} than the other nodes",
+            f"{with_verb(others, 'has', 'have')} other tokens for {joined(disputed)} than the other nodes",
             tuple(others), subcode="token-maps-differ", link="ring",
             next_step=f"check that all nodes belong to one cluster, and restart {joined(others)}",
             short_step=f"restart {joined(others, 3)}",
@@ -61,7 +61,7 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
         return
     groups = sorted(versions.items(), key=lambda entry: -len(entry[1]))
     others = ordered([name for _, names in groups[1:] for name in names])
-    cause = ", ".join(f"{subject(n, 'has', 'have')} schema {v[:8]}" for v, n in groups[:3])
+    cause = ", ".join(f"{with_verb(n, 'has', 'have')} schema {v[:8]}" for v, n in groups[:3])
     if any(report.down - state.down for report in state.reports.values()):
         short_step = "reconnect the nodes"
         step = f"{short_step}, which then exchange their schemas"
@@ -96,7 +96,7 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
         names = ordered(expired)
         yield Finding(
             "copies-missing", f"Hints for {joined(names)} are no longer stored",
-            f"{subject(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
+            f"{with_verb(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
             names, next_step=_repair_step(state, names),
             short_step=f"repair {joined(names, 2)} after the outage", subcode="hint-window-passed",
         )  # fmt: skip
@@ -116,7 +116,7 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
         scope = f" for {joined([*map(NodeId, dcs)])}" if dcs else ""
         yield Finding(
             "copies-missing" if down else "hints-waiting",
-            f"{subject(names, 'stores', 'store')} no hints{scope}", "hinted handoff is disabled",
+            f"{with_verb(names, 'stores', 'store')} no hints{scope}", "hinted handoff is disabled",
             tuple(names), alarm=bool(down), subcode="handoff-disabled",
             next_step=f"{step}; {_repair_step(state, down)}" if down else step,
             first_step=step, short_step=f"enable hints on {joined(names, 2)}",
@@ -125,7 +125,7 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
 
 def _repair_step(state: ClusterState, names: Sequence[NodeId]) -> str:
     nodes = [state.replacement_of(name) or name for name in names]
-    return f"when {subject(nodes)} up, run nodetool repair --full there"
+    return f"when {with_verb(nodes, 'is', 'are')} up, run nodetool repair --full there"
 
 
 def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
@@ -149,7 +149,7 @@ def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
             step = f"if the number doesn't fall, run nodetool resumehandoff on {joined(holders)}"
         yield Finding(
             "copies-missing", impact,
-            f"{subject(holders, 'holds', 'hold')} {counted(files, 'hint file')}, the oldest for {duration(max(0, age_us))}",
+            f"{with_verb(holders, 'holds', 'hold')} {counted(files, 'hint file')}, the oldest for {duration(max(0, age_us))}",
             (target, *holders), next_step=step, short_step=short_step, subcode="hints-pile-up",
         )  # fmt: skip
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -153,11 +153,6 @@ def _version(row: GossipRow) -> tuple[int, int]:
 
 def ordered(names: Collection[NodeId]) -> tuple[NodeId, ...]:
     return tuple(sorted(names, key=natural_order))
-
-
-def subject(names: Sequence[NodeId], singular: str = "is", plural: str = "are") -> str:
-    """Return the names followed by the matching form of a verb."""
-    return f"{joined([*names])} {singular if len(names) == 1 else plural}"
 
 
 def percent(share: float) -> str:

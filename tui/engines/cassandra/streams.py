@@ -20,8 +20,8 @@ from tui.engines.cassandra.replies import (
     StreamRow,
     micros,
 )
-from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered, subject
-from tui.view.format import duration, joined, size
+from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
+from tui.view.format import duration, joined, size, with_verb
 
 STALLED_US: Final = 300_000_000
 """Microseconds without progress after which a stream or a join counts as stuck."""
@@ -95,7 +95,7 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
             )
     if names := ordered(state.joining - state.down - state.reports.keys()):
         yield Finding(
-            OUT_OF_REACH, f"{subject(names, 'accepts', 'accept')} no clients yet", "", names,
+            OUT_OF_REACH, f"{with_verb(names, 'accepts', 'accept')} no clients yet", "", names,
             alarm=False, subcode="joining",
         )  # fmt: skip
 

@@ -13,10 +13,10 @@ from typing import Final, NamedTuple
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from tui.engines.couchdb.cluster_state import Absence, ClusterState
-from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count, ordered, with_predicate
+from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count, ordered
 from tui.engines.couchdb.replies import NodeReply
 from tui.engines.couchdb.shard_maps import ShardMaps, layout_of
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 from tui.view.ring_ranges import below, owners_of
 
 
@@ -176,7 +176,7 @@ def _describe_effect(level: Level, *, hangs: bool) -> str:
 
 def _describe_reason(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, Absence]) -> str:
     clauses = [
-        with_predicate(names, *predicates)
+        with_verb(names, *predicates)
         for absence, predicates in _PREDICATES.items()
         if (names := [name for name in nodes if absent[name] == absence])
     ]

@@ -20,12 +20,11 @@ from tui.engines.couchdb.phrases import (
     first_databases,
     name_or_count,
     ordered,
-    with_predicate,
 )
 from tui.engines.couchdb.recovery import CatchUp
 from tui.engines.couchdb.replies import MAINTENANCE
 from tui.engines.findings import CandidateFinding, connected_components
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 
 SYNC_US: Final = 3_000_000
 """Microseconds that a change of `_dbs` or `_nodes` may take to reach all nodes."""
@@ -111,7 +110,7 @@ def _check_map_differences(
     kind = "a different" if name in state.replies[nodes[0]].maps.by_database else "no"
     finding = Finding(
         "owners-disagree", f"Requests for {describe_databases(names)} depend on the node",
-        f"{with_predicate(nodes, 'has', 'have')} {kind} shard map for {name}", nodes,
+        f"{with_verb(nodes, 'has', 'have')} {kind} shard map for {name}", nodes,
         next_step=f"if this lasts, check the log of {joined(nodes)} for mem3_sync errors",
         short_step="check the logs for mem3_sync errors", subcode="maps-differ",
         rings=first_databases(names),
@@ -132,7 +131,7 @@ def _check_invalid_maps(state: ClusterState) -> Iterator[CandidateFinding]:
 def _check_removed_owners(state: ClusterState) -> Iterator[CandidateFinding]:
     removed = tuple(state.removed_owners)
     if shortage := find_shortage(state.maps, frozenset(removed), Level.COPY_MISSING):
-        reason = with_predicate(removed, "was removed", "were removed")
+        reason = with_verb(removed, "was removed", "were removed")
         finding = Finding(
             "copies-missing", f"A former member owns a copy of {shortage.extent}",
             f"{reason} from _nodes, but not from the shard maps", removed,
@@ -150,7 +149,7 @@ def _check_idle_members(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(Finding("owns-nothing", impact, alarm=False, subcode="no-databases"))
     elif (idle := tuple(state.idle_members)) and not state.removed_owners:
         finding = Finding(
-            "owns-nothing", f"{with_predicate(idle, 'owns', 'own')} no shards",
+            "owns-nothing", f"{with_verb(idle, 'owns', 'own')} no shards",
             "CouchDB doesn't move existing shards to a new member", idle, alarm=False,
             subcode="idle-member",
         )  # fmt: skip
@@ -180,7 +179,7 @@ def _check_catch_ups(
     rings = first_databases(name for each in stale for name in each.databases)
     is_stuck = any(each.is_stalled or each.blockers for each in stale)
     predicate = ("is behind", "are behind") if is_stuck else ("is catching up", "are catching up")
-    cause = with_predicate(nodes, *predicate)
+    cause = with_verb(nodes, *predicate)
     finding = Finding(
         "copies-missing", "Queries can return stale results",
         f"{cause}, with {counted(documents, 'document')} missing" if documents else cause, nodes,
@@ -262,7 +261,7 @@ def _check_load_balancing(state: ClusterState) -> Iterator[CandidateFinding]:
 def _check_member_lists(state: ClusterState) -> Iterator[CandidateFinding]:
     if nodes := tuple(name for name in state.outsiders if name not in state.removed_owners):
         finding = Finding(
-            "views-differ", f"{with_predicate(nodes, 'is', 'are')} not in the cluster",
+            "views-differ", f"{with_verb(nodes, 'is', 'are')} not in the cluster",
             "no member has that name in _nodes", nodes,
             next_step="add the node to _nodes, or remove it from the address",
             short_step="add the node to _nodes", subcode="not-a-member",

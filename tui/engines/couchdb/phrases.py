@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.values.members import NodeId, natural_order
 from tui.engines.couchdb.shard_maps import display_order
-from tui.view.format import counted, joined
+from tui.view.format import counted
 
 RINGS_MAX: Final = 32
 """Maximum number of databases that a finding lists as affected."""
@@ -15,11 +15,6 @@ RINGS_MAX: Final = 32
 
 def ordered(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
     return tuple(sorted({*names}, key=natural_order))
-
-
-def with_predicate(names: Sequence[NodeId], singular: str, plural: str) -> str:
-    """Return a clause such as "c1 and c2 are down"."""
-    return f"{joined(list(names))} {singular if len(names) == 1 else plural}"
 
 
 def name_or_count(names: Sequence[NodeId]) -> str:

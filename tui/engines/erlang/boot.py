@@ -20,7 +20,7 @@ from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.health.checker import READY_US, starting_application_finding
 from tui.engines.erlang.readers.stopped_applications import pairs
-from tui.view.format import joined
+from tui.view.format import with_verb
 
 BOOT_WAIT_S: Final = 10.0
 """Seconds to stay disconnected from a booting node whose progress no peer can read."""
@@ -127,7 +127,7 @@ def find_booting_nodes(
     if names := sorted(booting):
         yield Finding(
             OUT_OF_REACH if others_respond else "nobody-reports",
-            f"{joined(names)} {'has' if len(names) == 1 else 'have'} just started",
+            f"{with_verb(names, 'has', 'have')} just started",
             _REASON,
             tuple(names),
             alarm=not others_respond,

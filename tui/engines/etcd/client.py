@@ -152,9 +152,8 @@ class EtcdSession:
     async def _send(
         self, address: Address, path: str, body: bytes | None, token: str
     ) -> tuple[int, bytes]:
-        return await self._http.request(
-            address, path, body, {"Authorization": token} if token else {}
-        )
+        headers = {"Authorization": token} if token else {}
+        return await self._http.request(address, path, body, headers)
 
     def _refusal(self, address: Address, code: int, response: bytes) -> EtcdError:
         """Convert an error response to an `EtcdError` with advice."""

@@ -12,7 +12,7 @@ from tui.engines.erlang.commands import shell_of
 from tui.engines.erlang.dist.transport import host_of
 from tui.engines.erlang.mesh import ConnectedNodes, components
 from tui.engines.erlang.replies import Answers
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 NAMED_PAIRS_MAX: Final = 2
 """Maximum number of disconnected pairs that a finding names. The rest are counted."""
@@ -68,7 +68,7 @@ def find_incompatible_nodes(answers: Answers) -> Iterator[Finding]:
         if connect_step(answers, largest, side):
             continue
         own, other = answers[side[0]].distribution, answers[largest[0]].distribution
-        subject = f"{joined(side)} {'uses' if len(side) == 1 else 'use'}"
+        subject = with_verb(side, "uses", "use")
         restart = f"restart {joined(side)} with"
         if own.protocol != other.protocol:
             subcode = "protocols-differ"

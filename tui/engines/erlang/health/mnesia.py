@@ -19,7 +19,7 @@ from tui.engines.erlang.replies import (
     format_term,
 )
 from tui.engines.findings import CandidateFinding, connected_components
-from tui.view.format import joined, listed
+from tui.view.format import joined, listed, with_verb
 
 _STOP_OTHER_SIDES: Final = "stop Mnesia on all nodes except those on the side to keep"
 REJOIN: Final = f"{_STOP_OTHER_SIDES}, then start it"
@@ -223,7 +223,7 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     for holders, names in sorted(tables_by_holders.items()):
         where = sorted(node for node, refused in refused_by_node.items() if refused & names)
         impact = f"Reads and writes of {_format_tables(names)} fail on {joined(where)}"
-        cause = f"only {joined(holders)} {'has' if len(holders) == 1 else 'have'} {_pronoun(names)}"
+        cause = f"only {with_verb(holders, 'has', 'have')} {_pronoun(names)}"
         yield Finding("queries-refused", impact, cause, tuple(where), subcode="table-on-other-side")
         refused_by_node = {node: refused - names for node, refused in refused_by_node.items()}
     refused_by_node = {node: refused for node, refused in refused_by_node.items() if refused}

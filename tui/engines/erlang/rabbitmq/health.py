@@ -17,7 +17,7 @@ from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
 from tui.engines.erlang.rabbitmq.state import Broker, Phase, ReplicatedQueue
 from tui.engines.erlang.replies import Answers, UnreachableNodes
 from tui.engines.findings import connected_components
-from tui.view.format import joined, listed
+from tui.view.format import joined, listed, with_verb
 
 NAMED_QUEUES_MAX: Final = 2
 
@@ -131,7 +131,7 @@ def _find_paused_brokers(cluster: _Cluster) -> Iterator[Finding]:
         lost = broker.members - cluster.nodes[name].connected - {name}
         groups.setdefault((broker.partition_handling, lost), []).append(name)
     for (handling, lost), names in groups.items():
-        subject = f"{joined(names)} {'is' if len(names) == 1 else 'are'}"
+        subject = with_verb(names, "is", "are")
         down = sorted(lost - cluster.brokers.keys())
         if handling == "autoheal" or not lost:
             impact = f"RabbitMQ is restarting on {joined(names)} after a partition ({handling})"

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
+from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.rpc.programs import BUSIEST, DESCRIBED, MONITORS, SLICE, TOP, WATCHED
 
 ELIXIR: Final = "Elixir."
@@ -199,7 +200,7 @@ def _monitored_processes(monitored: list[Term]) -> Iterator[str]:
     for entry in monitored:
         match entry:
             case (_, Pid() as process):
-                yield f"{process.node} {_format_pid(process)}"
+                yield f"{process.node} {format_pid(process)}"
             case (_, (Atom() as name, Atom() as node)):
                 yield f"{node} {plain_name(name)}"
             case _:
@@ -286,16 +287,11 @@ def registered(info: Mapping[str, Term]) -> str:
     return plain_name(name) if isinstance(name, Atom) else ""
 
 
-def _format_pid(process: Pid) -> str:
-    """Format a pid as it appears on its own node."""
-    return f"<0.{process.id}.{process.serial}>"
-
-
 def _parse_process_row(process: Pid, info: list[Term], initial_call: Term, rate: int) -> ProcessRow:
     properties = parse_property_list(info)
     queue, memory = (properties.get(item) for item in ("message_queue_len", "memory"))
     return ProcessRow(
-        process=_format_pid(process),
+        process=format_pid(process),
         name=registered(properties),
         begun=function_text(resolve_initial_call(properties, initial_call)),
         now=function_text(properties.get("current_function")),

@@ -76,11 +76,7 @@ def _diagnose_no_space(
         )
     remedy, step = _space_remedy(fullest)
     # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
-    step = (
-        f"{step}, {disarm_command}"
-        if remedy == "defragment"
-        else f"{step}; then run {disarm_command}"
-    )
+    step += f", {disarm_command}" if remedy == "defragment" else f"; then run {disarm_command}"
     return f"full-{remedy}", f"{name}'s database is full ({usage})", step
 
 

@@ -12,7 +12,7 @@ from tui.engines.checks import lost_quorum_finding
 from tui.engines.etcd.client import SETTLES_US, SLOW_S
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
 from tui.engines.findings import CandidateFinding
-from tui.view.format import duration, joined
+from tui.view.format import duration, joined, with_verb
 
 SLOW_US: Final = 3_000_000
 """How long reads must be slow before that is reported."""
@@ -156,7 +156,7 @@ def check_disks(poll: PollResult) -> Iterator[CandidateFinding]:
     fast_voters = set(poll.voters) - poll.down - slow.keys()
     affects_all = poll.leader in slow or len(fast_voters) < poll.majority
     impact = "Writes are slow" if affects_all else f"Writes through {join_with_or(names)} are slow"
-    short = f"{joined(names)} {'has a slow disk' if len(names) == 1 else 'have slow disks'}"
+    short = with_verb(names, "has a slow disk", "have slow disks")
     rounded_us = int(float(f"{max(slow.values()):.1g}"))
     finding = Finding(
         "answers-slow", impact, f"{short} (about {duration(rounded_us)} per sync)", names,

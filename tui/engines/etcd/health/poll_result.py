@@ -10,7 +10,7 @@ from cluster.values.members import Address, NodeId
 from tui.engines.checks import quorum_of
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.replies import Member
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 ELECTION_US: Final = 3_000_000
 """An election that takes longer than this is reported."""
@@ -108,7 +108,7 @@ class PollResult(NamedTuple):
         new = [id_ for id_ in self.down if not self.listed[id_].name]
         old = [id_ for id_ in self.down if id_ not in {*new, *self.hung, *self.replaced}]
         parts = [
-            f"{joined(self.names_of(ids))} {'is' if len(ids) == 1 else 'are'} {state}"
+            f"{with_verb(self.names_of(ids), 'is', 'are')} {state}"
             for ids, state in (
                 (old, "down"),
                 (self.hung - self.waiting, "paused or hung"),

@@ -12,7 +12,7 @@ from cluster.values.members import NodeId
 from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import PollResult, host_and_port, is_one_slot, slots_text
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 
 
 class Step(NamedTuple):
@@ -75,34 +75,25 @@ def diagnose_address_reuse(
         whose = "its address to a new node" if len(gone) == 1 else "their addresses to new nodes"
         causes.append(f"{joined(poll.names_of(gone))} lost {whose}")
         steps += _protective_steps(poll, gone)
-        silent = [
-            successor or id_ for id_, successor in gone.items() if successor not in poll.answers
-        ]
+        silent = [new or old for old, new in gone.items() if new not in poll.answers]
         stuck = [id_ for id_ in silent if poll.outages.get(id_) == "hung"]
         ended = [id_ for id_ in silent if id_ not in stuck]
         leads = [successor for successor in gone.values() if successor]
         commands = [f"resume {joined(poll.names_of(stuck))}"] if stuck else []
         commands += [f"start {joined(poll.names_of(ended))} with data"] if ended else []
         if leads:
-            commands.append(
-                "TAKEOVER" if leads == stuck else f"TAKEOVER on {joined(poll.names_of(leads))}"
-            )
+            where = "" if leads == stuck else f" on {joined(poll.names_of(leads))}"
+            commands.append(f"TAKEOVER{where}")
         short = ", ".join([*commands[:-1], "TAKEOVER"]) if leads else ""
         steps.append(Step("recover-replica", ", ".join(commands), short))
     if emptied:
-        slots = sorted(item for id_ in emptied for item in poll.slots.of(id_))
+        slots = poll.slots_of(emptied)
         names = joined(poll.names_of(emptied.values()))
-        which = (
-            "they"
-            if slots_already_named and not gone and not is_one_slot(slots)
-            else slots_text(slots)
-        )
+        use_pronoun = slots_already_named and not gone and not is_one_slot(slots)
+        which = "they" if use_pronoun else slots_text(slots)
         causes.append(f"{which} {'holds' if is_one_slot(slots) else 'hold'} no keys")
         whose = f"at the address of {joined(poll.names_of(emptied))}"
-        linked = all(
-            poll.answers[successor].info.get("master_link_status") == "up"
-            for successor in emptied.values()
-        )
+        linked = all(poll.info_of(r).get("master_link_status") == "up" for r in emptied.values())
         causes.append(
             f"{names} replicated an empty node {whose}" if linked else f"a new node is {whose}"
         )
@@ -157,7 +148,7 @@ def _address_of(poll: PollResult, master: str) -> str:
     return the master's last known address.
     """
     for replica in poll.replicas(master):
-        info = poll.answers[replica.id].info if replica.id in poll.answers else {}
+        info = poll.info_of(replica.id)
         if info.get("master_host") and number(info.get("master_port", "")):
             return host_and_port(info["master_host"], info["master_port"])
     return poll.addresses.get(master, "")
@@ -188,11 +179,7 @@ def recovery_outlook(poll: PollResult, masters: list[NodesLine]) -> str:
     if masters and all(poll.is_loading(m.id) for m in masters):
         return "Clients are served once the data is loaded"
     stuck = poll.names_of(_hung_nodes_with_data(poll, masters))
-    return (
-        f"No recovery until {joined(stuck)} {'resumes' if len(stuck) == 1 else 'resume'}"
-        if stuck
-        else ""
-    )
+    return f"No recovery until {with_verb(stuck, 'resumes', 'resume')}" if stuck else ""
 
 
 def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
@@ -259,10 +246,8 @@ def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
         note = f"CLUSTER FAILOVER TAKEOVER there preserves {keys} that an empty master would delete"
         steps.append(Step("note", note))
     if orphaned:
-        short, where = (
-            f"start {joined(poll.names_of(orphaned))} with data",
-            joined(poll.names_of(others)),
-        )
+        short = f"start {joined(poll.names_of(orphaned))} with data"
+        where = joined(poll.names_of(others))
         steps.append(Step("start-with-data", f"{short}, or else {where}", short))
         steps.append(Step("note", "replicas delete their keys if their master restarts empty"))
     if alone:
@@ -286,9 +271,8 @@ def _masters_without_persistence(poll: PollResult) -> list[NodeId]:
     }
     # These fields exist since Redis 7.
     bare = {"aof_enabled": "0", "rdb_saves": "0", "rdb_last_load_keys_loaded": "0"}
-    return (
-        poll.names_of(infos) if all(bare.items() <= info.items() for info in infos.values()) else []
-    )
+    is_unsaved = all(bare.items() <= info.items() for info in infos.values())
+    return poll.names_of(infos) if is_unsaved else []
 
 
 def reported_keys(poll: PollResult, id_: str) -> int | None:

@@ -117,9 +117,7 @@ def check_unreplicated_writes(
     replication offsets. That gives the smallest possible loss, so the finding never overstates it.
     A dead master's offset is the last one seen before it died.
     """
-    successors = {
-        old: successor for old, successor in poll.successors.items() if old not in already_reported
-    }
+    successors = {old: new for old, new in poll.successors.items() if old not in already_reported}
     if not successors or not poll.answers.keys() >= {*successors.values()}:
         return
     sent = (
@@ -238,9 +236,7 @@ def masters_without_keys(
     savable: list[MissingKeys] = []
     compared: dict[str, float] = {}
     copied: dict[str, int] = {}
-    for id_ in sorted(
-        empty.difference(already_reported), key=lambda item: (keys[item].started_at, item)
-    ):
+    for id_ in sorted(empty.difference(already_reported), key=lambda m: (keys[m].started_at, m)):
         count, slots = counts[id_]
         before = keys[id_].started_at - LATER_S * 1_000_000
         refilled = {item for item in empty - compared.keys() if keys[item].started_at < before}
@@ -297,7 +293,7 @@ def _empty_restart_finding(
     """
     ids = list(ids)
     count = sum(keys[id_].count for id_ in ids)
-    slots = sorted(item for id_ in ids for item in poll.slots.of(id_))
+    slots = poll.slots_of(ids)
     count_text = counted(count, "key") if count else "no keys"
     impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
     names = tuple(poll.names_of(ids))
@@ -353,7 +349,7 @@ def check_all_empty(
     reported after clients write new keys.
     """
     for master in poll.masters:
-        info = poll.answers[master.id].info if master.id in poll.answers else {}
+        info = poll.info_of(master.id)
         master_keys = keys.get(master.id)
         has_counters = "cmdstat_cluster|nodes" in info  # This field exists since Redis 7.
         if not has_counters or master_keys is None or not _began_empty(info, master_keys.count):
@@ -395,7 +391,7 @@ def _bytes_replicated_before_restart(poll: PollResult, master: str) -> int:
     since //= max(1, number(info.get("connected_slaves", "")))
     largest = 0
     for replica in poll.replicas(master):
-        replica_info = poll.answers[replica.id].info if replica.id in poll.answers else {}
+        replica_info = poll.info_of(replica.id)
         pings = number(
             replica_info.get("cmdstat_ping", "").removeprefix("calls=").partition(",")[0]
         )
@@ -411,19 +407,13 @@ def masters_with_old_keys(
     memory.
     """
     for id_, answer in poll.answers.items():
-        if (
-            id_ in already_reported
-            or id_ not in keys
-            or not answer.own.slots
-            or not keys[id_].count
-        ):
+        has_keys = id_ in keys and keys[id_].count
+        if id_ in already_reported or not answer.own.slots or not has_keys:
             continue
         waiting = {
             r.id: keys[r.id].persistent
             for r in poll.replicas(id_)
-            if r.id in keys
-            and r.id in poll.answers
-            and poll.answers[r.id].info.get("master_link_status") == "down"
+            if r.id in keys and poll.info_of(r.id).get("master_link_status") == "down"
         }
         largest = max(waiting.values(), default=0)
         lacking = largest - keys[id_].persistent
@@ -514,8 +504,7 @@ def snapshot_advice(poll: PollResult, ids: Collection[str]) -> str:
     """
     unread = {
         id_ for id_ in ids
-        if id_ in poll.answers and _started_without_aof(poll.answers[id_].info)
-        and poll.answers[id_].info.get("rdb_saves") == "0"
+        if _started_without_aof(poll.info_of(id_)) and poll.info_of(id_).get("rdb_saves") == "0"
     }  # fmt: skip
     others = [answer.info for id_, answer in poll.answers.items() if id_ not in unread]
     if not unread or not any(

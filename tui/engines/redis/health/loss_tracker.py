@@ -110,9 +110,8 @@ class LossTracker:
         yield from check_recoverable_keys(poll, [item for item in lacking if item.replica])
         yield from check_lost_keys(poll, [item for item in lacking if not item.replica], left)
         yield from emptied
-        yield from self._unreplicated.check(
-            poll, {loss.former_master for loss in self._losses.values()}
-        )
+        former_masters = {loss.former_master for loss in self._losses.values()}
+        yield from self._unreplicated.check(poll, former_masters)
         if not (lacking or emptied):
             yield from check_all_empty(poll, self._keys, first_poll_at)
 

@@ -50,9 +50,8 @@ def check_incomplete_tables(poll: PollResult) -> Iterator[CandidateFinding]:
         leads = poll.slots.of(answer.id)
         lacking = lacking_slots(poll, answer) if leads and not answer.own.master else []
         if own := [slot for slot in lacking if poll.slots.owner[slot] == answer.id]:
-            yield CandidateFinding(
-                _forgotten_slots_finding(poll, answer, ranges_of(own)), LASTS_US // 2
-            )
+            finding = _forgotten_slots_finding(poll, answer, ranges_of(own))
+            yield CandidateFinding(finding, LASTS_US // 2)
             yield from _check_reset_master(poll, answer)
         elif lacking:
             owners = tuple(sorted({poll.slots.owner[slot] for slot in lacking}))
@@ -86,7 +85,7 @@ def _unknown_masters_finding(poll: PollResult, owners: Iterable[str], ids: list[
     if all(poll.answers[id_].refuses_all for id_ in ids):
         impact = f"{joined(names)} {'rejects' if one else 'reject'} all queries (CLUSTERDOWN)"
     else:
-        slots = slots_text(sorted(item for id_ in owners for item in poll.slots.of(id_)))
+        slots = slots_text(poll.slots_of(owners))
         impact = f"{joined(names)} {'rejects' if one else 'reject'} queries for {slots}"
     cause = f"{'it does' if one else 'they do'} not know {joined(others)}"
     subcode, step, outlook = "unknown-dead-master", "", ""

@@ -37,7 +37,7 @@ from tui.engines.redis.slots import (
     slots_and_verb,
     slots_text,
 )
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 ELECTED_US: Final = 60_000_000
 """How long after a master's last sign of life a failover is still expected."""
@@ -77,20 +77,17 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
     dead = _unavailable_masters(poll) if _all_refused(poll) else _dead_masters(poll)
     names = tuple(poll.names_of(m.id for m in dead))
     since = min((poll.last_pong_us(m.id) for m in dead), default=0)
-    ranges = sorted(item for m in dead for item in poll.slots.of(m.id))
+    ranges = poll.slots_of(m.id for m in dead)
     if _all_refused(poll):
         impact = "All queries are rejected (CLUSTERDOWN)"
-        finding = (
-            _masters_down_finding(poll, dead, ranges)
-            if dead
-            else _diagnose_cluster_down(poll, unowned)
-        )
+        if dead:
+            finding = _masters_down_finding(poll, dead, ranges)
+        else:
+            finding = _diagnose_cluster_down(poll, unowned)
         subcode = f"cluster-down-{finding.subcode}"
-        yield CandidateFinding(
-            replace(
-                finding, impact=impact, nodes=names, since=poll.down_since or since, subcode=subcode
-            )
-        )
+        since = poll.down_since or since
+        finding = replace(finding, impact=impact, nodes=names, since=since, subcode=subcode)
+        yield CandidateFinding(finding)
         return
     if unowned:
         impact = f"{slots_and_verb(unowned, 'cannot')} be read or written"
@@ -106,15 +103,11 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
     for answer in leading:
         if answer.refuses_all and answer.own.slots and not lacking_slots(poll, answer):
             impact = f"{poll.name(answer.id)} rejects all queries (CLUSTERDOWN)"
-            finding = replace(
-                _diagnose_rejecting_master(poll, answer),
-                impact=impact,
-                nodes=(poll.name(answer.id),),
-            )
+            finding = _diagnose_rejecting_master(poll, answer)
+            finding = replace(finding, impact=impact, nodes=(poll.name(answer.id),))
             # If the whole cluster was just down, that time counts toward this node's outage too.
-            yield CandidateFinding(
-                finding, max(0, LASTS_US // 2 - poll.at + poll.rejecting_since[answer.id])
-            )
+            rejecting_us = poll.at - poll.rejecting_since[answer.id]
+            yield CandidateFinding(finding, max(0, LASTS_US // 2 - rejecting_us))
 
 
 def _diagnose_rejecting_master(poll: PollResult, answer: RedisNodeAnswers) -> Finding:
@@ -160,7 +153,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         unnoticed = unnoticed and outage in SILENT_OUTAGES
         short = f"{joined(names)} {OUTAGE_TEXT[outage][len(ids) > 1]}"
         cause = f"{short}, but no peer has detected it yet" if unnoticed else short
-        ranges = sorted(item for id_ in ids for item in poll.slots.of(id_))
+        ranges = poll.slots_of(ids)
         impact = f"{slots_and_verb(ranges, 'is', 'are')} not served"
         certain = outage in ("refused", "wrong-address", *BUSY_OUTAGES)
         lasts = 0 if certain else LASTS_US // 2
@@ -228,11 +221,9 @@ def _masters_down_finding(
     recommends an action if none can.
     """
     finding = with_steps(*_diagnose_masters(poll, unavailable, ranges))
-    return (
-        replace(finding, outlook=recovery_outlook(poll, unavailable))
-        if finding.must_start
-        else finding
-    )
+    if not finding.must_start:
+        return finding
+    return replace(finding, outlook=recovery_outlook(poll, unavailable))
 
 
 def _diagnose_masters(
@@ -262,11 +253,8 @@ def _diagnose_masters(
     }
     orphans = [m for m in unavailable if not successors[m.id]]
     if not _can_elect(poll) and len(orphans) < len(unavailable):
-        subcode, prospect, orphans = (
-            "too-few-voters",
-            "too few masters are left to vote",
-            unavailable,
-        )
+        subcode, prospect = "too-few-voters", "too few masters are left to vote"
+        orphans = unavailable
     elif orphans:
         subcode, prospect = "no-candidate", f"no replica can take over{over}"
     else:
@@ -292,7 +280,7 @@ def down_node_clauses(poll: PollResult, ids: Iterable[str]) -> list[str]:
         outage = "busy-script" if poll.is_busy(id_) else poll.outages.get(id_, "refused")
         states[outage if outage in states else "refused"].append(id_)
     return [
-        f"{joined(poll.names_of(group))} {'is' if len(group) == 1 else 'are'} {_DOWN_TEXT[state]}"
+        f"{with_verb(poll.names_of(group), 'is', 'are')} {_DOWN_TEXT[state]}"
         for state, group in states.items()
         if group
     ]
@@ -310,6 +298,6 @@ def _is_electable(poll: PollResult, replica: NodesLine) -> bool:
     master = poll.lines.get(replica.master)
     if master is not None and 0 < master.last_pong_us < poll.at - ELECTED_US:
         return False
-    info = poll.answers[replica.id].info if replica.id in poll.answers else {}
+    info = poll.info_of(replica.id)
     since = info.get("master_link_down_since_seconds", "0")
     return info.get("master_link_status", "up") == "up" or since.isdigit()

@@ -71,7 +71,7 @@ class PermissionErrors:
         ]  # fmt: skip
         if ids:
             names = poll.names_of(ids)
-            ranges = sorted(item for id_ in ids for item in poll.slots.of(id_))
+            ranges = poll.slots_of(ids)
             impact = f"All queries for {slots_text(ranges)} are rejected (NOPERM)"
             finding = Finding(
                 "queries-refused", impact, "clients lack permission for their commands", tuple(names),
@@ -111,7 +111,7 @@ class WriteErrors:
             elif error:
                 doubtful.append(id_)
         if refusing:
-            ranges = sorted(item for id_ in refusing for item in poll.slots.of(id_))
+            ranges = poll.slots_of(refusing)
             impact = f"Writes to {slots_text(ranges)} fail"
             nodes = tuple(poll.names_of(refusing))
             # The `INFO` of a newly promoted replica can be outdated.
@@ -186,7 +186,7 @@ def check_paused_writes(poll: PollResult) -> Iterator[CandidateFinding]:
             by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(id_)
     for reason, ids in by_reason.items():
         names = poll.names_of(ids)
-        ranges = sorted(item for id_ in ids for item in poll.slots.of(id_))
+        ranges = poll.slots_of(ids)
         impact = f"Writes to {slots_text(ranges)} are paused"
         cause = f"{reason.replace('_', ' ')} on {joined(names)}"
         finding = Finding("writes-refused", impact, cause, tuple(names), subcode="paused")

@@ -18,7 +18,7 @@ from tui.engines.redis.slots import (
     RedisNodeAnswers,
     slots_and_verb,
 )
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 LINK_DOWN_S: Final = 5
 """A replica that has been disconnected for longer than this no longer counts as a copy."""
@@ -44,7 +44,7 @@ def is_link_down(answer: RedisNodeAnswers) -> bool | None:
 
 def _is_listed_by_master(poll: PollResult, master: str, replica: NodesLine) -> bool:
     """Return whether a master lists a replica as connected, even if its initial sync is pending."""
-    info = poll.answers[master].info if master in poll.answers else {}
+    info = poll.info_of(master)
     listed = (value for name, value in info.items() if re.fullmatch(r"slave\d+", name))
     return any(f",port={replica.port}," in value for value in listed)
 
@@ -60,7 +60,7 @@ def _stalled_replicas(
     for replica in replicas:
         answer = poll.answers.get(replica.id)
         if answer is None:
-            reported = poll.answers[master].info if master in poll.answers else {}
+            reported = poll.info_of(master)
             broken = reported.get("connected_slaves") == "0"
             uncertain |= broken
         else:
@@ -89,11 +89,11 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     ]  # fmt: skip
     if not dead_masters or not promoted:
         return
-    ranges = sorted(item for id_ in promoted for item in poll.slots.of(id_))
+    ranges = poll.slots_of(promoted)
     impact = f"{slots_and_verb(ranges, 'has', 'have')} one copy left"
-    count_text = len(dead_masters) > 1
+    is_plural = len(dead_masters) > 1
     causes = down_node_clauses(poll, dead_masters)
-    cause = f"{', '.join(causes)}, {'their replicas' if count_text else 'its replica'} took over"
+    cause = f"{', '.join(causes)}, {'their replicas' if is_plural else 'its replica'} took over"
     nodes = (*poll.names_of(promoted), *poll.names_of(dead_masters))
     yield CandidateFinding(
         Finding(
@@ -103,25 +103,18 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
 
 
 def _was_promoted(poll: PollResult, master: str, dead_masters: list[str]) -> bool:
-    """Return whether there is evidence that a master replaced one of the dead masters in `dead_masters`.
+    """Return whether there is evidence that a master replaced one of `dead_masters`.
     The result of `find_successors` isn't enough, because it can be a guess.
     """
-    info = poll.answers[master].info if master in poll.answers else {}
-    return (
-        poll.former_masters.get(master) in dead_masters
-        or number(info.get("second_repl_offset", "")) > 0
-    )
+    promotion_offset = number(poll.info_of(master).get("second_repl_offset", ""))
+    return poll.former_masters.get(master) in dead_masters or promotion_offset > 0
 
 
 def _masters_with_guessed_successor(poll: PollResult) -> set[str]:
     """Return the dead masters whose replacement is not known for certain. For these masters,
     `find_successors` guessed the replacement from the order of events.
     """
-    masters = {
-        old
-        for old, successor in poll.successors.items()
-        if poll.former_masters.get(successor) != old
-    }
+    masters = {old for old, new in poll.successors.items() if poll.former_masters.get(new) != old}
     return masters if len(masters) > 1 else set()
 
 
@@ -134,12 +127,10 @@ def _merged_finding(
     if not successors:
         return
     names = poll.names_of(successors)
-    impact = f"{slots_and_verb(sorted(item for id_ in successors for item in poll.slots.of(id_)), 'has', 'have')} one copy left"
+    impact = f"{slots_and_verb(poll.slots_of(successors), 'has', 'have')} one copy left"
     now = f"{'has' if len(successors) == 1 else 'have'} no other replica"
     subcode = "several-without-replica"
-    if len(successors) == len(dead_masters) and all(
-        _was_promoted(poll, successor, []) for successor in successors
-    ):
+    if len(successors) == len(dead_masters) and all(_was_promoted(poll, m, []) for m in successors):
         now, subcode = "took over", "several-promoted"
     causes = down_node_clauses(poll, dead_masters)
     cause = f"{', '.join(causes)}, {joined(names)} {now}"
@@ -185,7 +176,7 @@ def check_replicas(
         subcodes: list[str] = []
         short = ""
         if stalled:
-            short = f"{joined(poll.names_of(stalled))} {'is' if len(stalled) == 1 else 'are'} not replicating"
+            short = f"{with_verb(poll.names_of(stalled), 'is', 'are')} not replicating"
             causes.append(f"{short} from {name}")
             subcodes.append("replica-link-down")
         if dead_masters:
