@@ -8,11 +8,12 @@ from tui.engines.registry import ENGINES
 
 
 def test_no_module_imports_the_package_of_another_system() -> None:
-    """This test covers every adapter, so a new system needs no entry in the import-linter contracts."""
+    """This test covers every adapter, so a new one needs no entry in the import contracts."""
     graph = grimp.build_graph("tui", cache_dir=None)
     for package in {engine.adapter.rpartition(".")[0] for engine in ENGINES.values()}:
         modules = graph.find_descendants(package) | {package}
         importers = {
             i for module in modules for i in graph.find_modules_that_directly_import(module)
         }
-        assert importers <= modules
+        # `tui.compat` has the adapters' functions that only earlier releases call.
+        assert importers <= modules | graph.find_descendants("tui.compat")

@@ -88,7 +88,7 @@ def members(name="carts"):
 
 
 def is_booting(poll):
-    return any(finding.subcode == "booting" for finding in poll.troubles)
+    return any(finding.subcode == "booting" for finding in poll.findings)
 
 
 # --- leaving a ring --------------------------------------------------------------------------------

@@ -30,7 +30,7 @@ async def settled(shop):
 
 
 def subcodes(poll):
-    return {finding.subcode for finding in poll.troubles if finding.alarm}
+    return {finding.subcode for finding in poll.findings if finding.alarm}
 
 
 async def first_alarm(shop):

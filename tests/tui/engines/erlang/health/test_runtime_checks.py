@@ -31,7 +31,7 @@ def subcodes(answers, *arguments):
 
 
 def with_subcode(poll, subcode):
-    return [finding for finding in poll.troubles if finding.subcode == subcode]
+    return [finding for finding in poll.findings if finding.subcode == subcode]
 
 
 @pytest.mark.parametrize(

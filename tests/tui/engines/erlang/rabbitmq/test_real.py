@@ -52,8 +52,8 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
         """Wait for exactly these alarms, and return the first."""
 
         def matches(poll):
-            assert not any("mnesia" in str(finding).lower() for finding in poll.troubles)
-            found = [f.subcode.removeprefix("rabbitmq-") for f in poll.troubles if f.alarm]
+            assert not any("mnesia" in str(finding).lower() for finding in poll.findings)
+            found = [f.subcode.removeprefix("rabbitmq-") for f in poll.findings if f.alarm]
             return found == list(subcodes) and not poll.unsettled and not poll.skipped_checks
 
         poll = await until(adapter, matches)
