@@ -211,7 +211,7 @@ async def _run(
         bound = addresses.bound_address(udp), addresses.bound_address(listener)
         names = advertised_names(*bound, options.advertise, options.advertise_window, options.join)
         resolved = await resolve_own_addresses(names, LOG.warning)
-        gossip, http_address = resolved.gossip, resolved.window
+        gossip, http_address = resolved.gossip, resolved.http_address
         faults = random_stream(options.seed, name, "faults")
         driver = Driver(name, config, store, faults, security.keyring)
         rng = random_stream(options.seed, name, "node")

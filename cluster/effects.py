@@ -230,7 +230,7 @@ class Halt(Struct, frozen=True):
 
     reason: str
     failed: bool
-    outlived_by: int = 0
+    newer_epoch: int = 0
     """Boot epoch of the newer process with this node's name, or 0. The next boot must use a later
     epoch.
     """

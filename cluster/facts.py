@@ -98,7 +98,7 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     profile: str
     pid: int
     gossip: Address
-    window: Address
+    http_address: Address = msgspec.field(name="window")
     """Address of the node's HTTP API."""
     started_at: int
     write_quorum: int
@@ -108,30 +108,30 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     ring: RingTable
     keys: int
     """Number of keys that the node stores in the partitions that it owns."""
-    filling: tuple[int, ...]
+    receiving: tuple[int, ...] = msgspec.field(name="filling")
     """Partitions that the node owns but can't serve reads for until their transfer finishes."""
     hints: tuple[HintCount, ...]
     faults: tuple[str, ...]
     """Descriptions of the faults that are active in the node's transport."""
     faults_allowed: bool
-    trouble: str = ""
+    disk_error: str = msgspec.field(name="trouble", default="")
     """Error message of the last disk write, or an empty string if that write succeeded."""
     transfers: tuple[TransferRow, ...] = ()
-    """State of each incoming transfer, for partitions in `filling` and from draining members."""
+    """State of each incoming transfer, for partitions in `receiving` and from draining members."""
     drain: DrainRow | None = None
     """Progress of the node's drain, or None if it hasn't been drained."""
-    stock: tuple[int, ...] = ()
+    keys_by_partition: tuple[int, ...] = msgspec.field(name="stock", default=())
     """Number of stored keys in each partition, including partitions that the node doesn't own."""
     trees: tuple[TreeComparison, ...] = ()
     """Result of the latest hash tree comparison with each owner that shares partitions with the
     node.
     """
     architecture: ArchitectureName = "masterless"
-    rule: FollowedMaster = NO_MASTER
+    followed_master: FollowedMaster = msgspec.field(name="rule", default=NO_MASTER)
     """The master that the node follows, and whether the node itself acts as master."""
     rooms: tuple[RoomRow, ...] = ()
     """Rooms that the node is running, is starting or has stopped restarting."""
-    telling: EngineInfo | None = None
+    engine_info: EngineInfo | None = msgspec.field(name="telling", default=None)
     """Capabilities of an external system, or None for a masterless node."""
     cluster: str = ""
     """Name and identity of the node's cluster, formatted as in error messages."""
@@ -155,7 +155,7 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     room_code: RoomCode | None = None
     """The node's user-defined room code, or None for external systems and earlier releases."""
     disk_full: bool | None = None
-    """Whether `trouble` reports a full disk, or None for nodes of earlier releases."""
+    """Whether `disk_error` reports a full disk, or None for nodes of earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -176,9 +176,9 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     untraced: int
     """Number of messages that were sent without a `MessageSent` fact."""
     keys: int
-    filling: int
+    receiving: int = msgspec.field(name="filling")
     hints: tuple[HintCount, ...]
-    heard: dict[NodeId, int]
+    last_contact: dict[NodeId, int] = msgspec.field(name="heard")
     """Time of the last packet from each other member, on this node's clock."""
     view: str
     """Digest of the node's membership view. Nodes with equal digests have equal views."""
@@ -192,7 +192,7 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """
     trees: tuple[TreeComparison, ...] = ()
     """Latest hash tree comparisons, as in `SnapshotTaken.trees`."""
-    rotted: int = 0
+    corrupt_entries: int = msgspec.field(name="rotted", default=0)
     """Number of corrupt entries that were read from disk since the node started."""
     queue: int = 0
     """Number of requests that wait for the master, in architectures that queue requests."""
@@ -200,7 +200,7 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """Number of messages delivered to topic subscribers on this node."""
     rooms: RoomCounts = NO_ROOMS
     topics: TopicCounts = NO_TOPICS
-    weights: dict[str, int] = {}
+    bytes_by_kind: dict[str, int] = msgspec.field(name="weights", default={})
     """Bytes sent, by message kind. Empty on a simulated network, which doesn't measure sizes."""
     round_trips: dict[NodeId, int] = {}
     """Round-trip time of each member that responded directly to a probe in the interval, in
@@ -214,7 +214,7 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """The node's busiest internal processes, if its system has any. Empty if unchanged."""
     applications: tuple[RunningApplication, ...] = ()
     """The applications that run in the node, if its system has any. Empty if unchanged."""
-    trouble: str = ""
+    disk_error: str = msgspec.field(name="trouble", default="")
     """Reason that the next disk write may fail, or an empty string if the disk is healthy."""
     new_disks: tuple[NodeId, ...] = ()
     """Members that returned with a new data directory, as in `SnapshotTaken.new_disks`."""
@@ -228,7 +228,7 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     room_code: RoomCode | None = None
     """The node's user-defined room code, or None for external systems and earlier releases."""
     disk_full: bool | None = None
-    """Whether `trouble` reports a full disk, or None for nodes of earlier releases."""
+    """Whether `disk_error` reports a full disk, or None for nodes of earlier releases."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
@@ -374,7 +374,7 @@ class MemberChanged(Struct, frozen=True, array_like=True, tag="member.state"):
     claim: Claim
     old: MemberState | None
     via: Via
-    teller: NodeId
+    reporter: NodeId = msgspec.field(name="teller")
     """The node that reported the change, which may be this node."""
 
 
@@ -496,7 +496,7 @@ class DrainProgressed(Struct, frozen=True, array_like=True, tag="drain.progress"
 
 
 class DrainEnded(Struct, frozen=True, array_like=True, tag="drain.end"):
-    """A drain ended. `how` gives the result.
+    """A drain ended. `outcome` gives the result.
 
     - `drained`: All of the node's data is readable on other nodes.
     - `timeout`: The node is leaving before all of its data was transferred.
@@ -504,7 +504,7 @@ class DrainEnded(Struct, frozen=True, array_like=True, tag="drain.end"):
     - `undone`: The drain was cancelled, and the node owns partitions again.
     """
 
-    how: Literal["drained", "timeout", "alone", "undone"]
+    outcome: Literal["drained", "timeout", "alone", "undone"] = msgspec.field(name="how")
     row: DrainRow
     took_us: int
 
@@ -626,11 +626,11 @@ class TreeCompared(Struct, frozen=True, array_like=True, tag="aae.exchange"):
 
 
 class TreeRebuilt(Struct, frozen=True, array_like=True, tag="aae.rebuild"):
-    """Hash trees were rebuilt from disk. `mended` is the number of leaves whose hash was corrected."""
+    """Hash trees were rebuilt from disk. `corrected_leaves` is the number of leaves whose hash was corrected."""
 
     partitions: int
     keys: int
-    mended: int
+    corrected_leaves: int = msgspec.field(name="mended")
 
 
 class CopiesDropped(Struct, frozen=True, array_like=True, tag="aae.drop"):
@@ -736,13 +736,13 @@ ExitReason = Literal["closed", "crashed", "moved", "lost", "escalated", "failed"
 class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
     """This node registered itself as the owner of a room (a named, stateful process).
 
-    It did so by storing the fencing token `token` on a write quorum. `over` is the highest earlier
+    It did so by storing the fencing token `token` on a write quorum. `previous_token` is the highest earlier
     token.
     """
 
     room: str
     token: Token
-    over: Token
+    previous_token: Token = msgspec.field(name="over")
 
 
 class NameWon(Struct, frozen=True, array_like=True, tag="name.win"):
@@ -866,14 +866,14 @@ class TopicPublished(Struct, frozen=True, array_like=True, tag="topic.publish"):
     """A traced message was published on this node and delivered to its local subscribers.
 
     The message normally follows the broadcast tree, with one copy per node. If `number` is 0, a
-    separate copy was sent for each subscriber, and `apart` gives the count for each other node.
+    separate copy was sent for each subscriber, and `direct_copies` gives the count for each other node.
     """
 
     topic: str
     number: int
     bytes: int
     subscribers: int
-    apart: dict[NodeId, int] = {}
+    direct_copies: dict[NodeId, int] = msgspec.field(name="apart", default={})
 
 
 class TopicDelivered(Struct, frozen=True, array_like=True, tag="topic.deliver"):
@@ -891,7 +891,7 @@ class TopicDelivered(Struct, frozen=True, array_like=True, tag="topic.deliver"):
     subscribers: int
     took_us: int
     """Time since publication, in microseconds. It is exact only if both nodes share a clock."""
-    mended: bool = False
+    recovered: bool = msgspec.field(name="mended", default=False)
     """Whether the message was recovered by a digest exchange instead of arriving through the tree.
     """
 
@@ -994,7 +994,7 @@ class ProcessObserved(Struct, frozen=True, array_like=True, tag="proc.state"):
     subject: NodeId
     state: Literal["starting", "running", "paused", "gone"]
     pid: int
-    window: Address
+    http_address: Address = msgspec.field(name="window")
 
 
 class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
@@ -1100,7 +1100,7 @@ class ServiceObserved(Struct, frozen=True, array_like=True, tag="service.seen"):
     problems or its polling interval has changed.
     """
 
-    troubles: tuple[Finding, ...]
+    findings: tuple[Finding, ...] = msgspec.field(name="troubles")
     """All current findings, most severe first."""
     every_us: int
     """Recent interval between polls, in microseconds."""

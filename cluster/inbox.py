@@ -227,7 +227,7 @@ class Inbox:
         sender, key, partition = packet.sender, body.key, body.partition
         if not self._validate_replica_request(partition, key, sender):
             return
-        filling = partition in self.transfers.filling
+        filling = partition in self.transfers.receiving
         versions, owner = self.replica.read(partition, key), self.replica.owns(partition)
         response = ReplicaValue(body.number, versions, filling, owner)
         address = self.members.claims[sender].gossip
@@ -236,7 +236,7 @@ class Inbox:
     def _on_value(self, event: Received, body: ReplicaValue) -> None:
         reads = self.coordinator.reads
         sender = event.packet.sender
-        reads.value(body.number, sender, body.versions, filling=body.filling, owner=body.owner)
+        reads.value(body.number, sender, body.versions, receiving=body.receiving, owner=body.owner)
 
     def _validate_replica_request(self, partition: int, key: bytes, sender: NodeId) -> bool:
         """Return whether a replica request is valid, and report it as rejected if it isn't."""
@@ -247,12 +247,12 @@ class Inbox:
         return False
 
     def _acknowledge_write(
-        self, sender: NodeId, number: int, refused: str, traced: bool, key: bytes, fence: int = 0
+        self, sender: NodeId, number: int, error: str, traced: bool, key: bytes, fence: int = 0
     ) -> None:
         if number == 0:
             return  # Read repairs aren't acknowledged.
         address = self.members.address(sender)
-        response = ReplicaWritten(number, refused, fence)
+        response = ReplicaWritten(number, error, fence)
         self.out.send(sender, address, "stream", response, traced=traced, key=key)
 
     def _on_peer_message(self, event: Received, body: _PeerMessage) -> None:

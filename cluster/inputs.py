@@ -35,7 +35,7 @@ class Booted(Struct, frozen=True):
 
     seeds: tuple[Address, ...]
     pid: int
-    chance: str = "0"
+    random_hex: str = "0"
     """Random hex digits that make the identity of a cluster unique if this node founds one."""
     last_epoch: int = 0
     """Epoch of the previous boot with this data directory, or 0 if the directory is new."""
@@ -56,7 +56,7 @@ class NamesChanged(Struct, frozen=True):
     """Current addresses of the seed nodes."""
     gossip: Address
     """Address at which peers reach this node."""
-    window: Address
+    http_address: Address
     """Address of this node's HTTP API."""
 
 
@@ -104,12 +104,12 @@ class Persisted(Struct, frozen=True, gc=False):
     """Confirmation that all writes up to and including `token` are durable."""
 
     token: int
-    trouble: str = ""
+    disk_error: str = ""
     """Reason that the next write may still fail, such as a full disk, or an empty string."""
     commits: int = 0
     """The disk's commit count after this write, or 0 if the driver doesn't count."""
     disk_full: bool = False
-    """Whether `trouble` reports a full disk."""
+    """Whether `disk_error` reports a full disk."""
 
 
 CorruptionKind = Literal["record", "hint", "memory"]
@@ -190,14 +190,14 @@ class PublishCommand(Struct, frozen=True):
 
     The response is the resulting `BroadcastItem` or a `Refusal`.
 
-    If `apart` is set, it gives the number of subscribers on each node. The node then sends a
+    If `direct_copies` is set, it gives the number of subscribers on each node. The node then sends a
     separate copy for each subscriber, doesn't retain the message, and responds once the copies are
     sent.
     """
 
     topic: str
     payload: bytes
-    apart: dict[NodeId, int] = {}
+    direct_copies: dict[NodeId, int] = {}
 
 
 class ScatterCommand(Struct, frozen=True):
@@ -325,7 +325,7 @@ class FaultChanged(Struct, frozen=True):
     peers: tuple[NodeId, ...]
     detail: str
     healed: bool
-    in_force: tuple[str, ...]
+    active_faults: tuple[str, ...]
     """Descriptions of all faults that are now active in the transport."""
     amounts: tuple[tuple[NodeId, int], ...] = ()
     """The active loss or delay rules, as in `FaultInjected.amounts`."""
@@ -342,11 +342,11 @@ class ProcessMeasured(Struct, frozen=True):
     """Bytes sent over both channels since the previous measurement."""
     missed: int = 0
     """Number of messages dropped for slow listeners since the previous measurement."""
-    weights: dict[str, int] = {}
+    bytes_by_kind: dict[str, int] = {}
     """Breakdown of `bytes_out` by message kind. Empty on a simulated network."""
     disk_bytes: int = 0
     """Bytes of keys and values written to disk since the previous measurement."""
-    trouble: str = ""
+    disk_error: str = ""
     """Reason that the next disk write may fail, as in `Persisted`. It can change without any write.
     """
     commits: int = 0
@@ -354,7 +354,7 @@ class ProcessMeasured(Struct, frozen=True):
     path_problems: tuple[PathProblem, ...] = ()
     """Peers for which only some of this node's traffic gets through."""
     disk_full: bool = False
-    """Whether `trouble` reports a full disk."""
+    """Whether `disk_error` reports a full disk."""
 
 
 Input = (

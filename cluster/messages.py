@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final, Literal
 
+import msgspec
 from msgspec import Meta, Struct
 
 from cluster.facts import RefusalCode
@@ -399,13 +400,13 @@ class ReplicaRead(Struct, frozen=True, array_like=True, gc=False, tag=8):
 class ReplicaValue(Struct, frozen=True, array_like=True, gc=False, tag=9):
     """A replica's versions of a key, in response to a `ReplicaRead`.
 
-    `filling` means that the replica is a new owner that is still fetching the partition. Its
+    `receiving` means that the replica is a new owner that is still fetching the partition. Its
     versions are merged into the result, but it doesn't count toward the read quorum.
     """
 
     number: Number
     versions: Versions
-    filling: bool = False
+    receiving: bool = msgspec.field(name="filling", default=False)
     owner: bool = True
     """Whether the replica owns the key according to its own ring. A non-owner's response can't show
     that the key doesn't exist.
@@ -463,7 +464,7 @@ class Fetch(Struct, frozen=True, array_like=True, tag=12):
     partition: Partition
     digest: str
     after: bytes
-    only_if_whole: bool = False
+    only_if_complete: bool = msgspec.field(name="only_if_whole", default=False)
     """Whether to send records only if the source's copy is complete. Otherwise the page is empty.
     """
 
@@ -492,26 +493,32 @@ class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
     response is a `DrainAnswer`.
 
     The draining node sends the query to every ring member in each retry interval, until the drain
-    is complete. `owed` lists the partitions that the receiver must fetch from the sender,
+    is complete. `must_fetch` lists the partitions that the receiver must fetch from the sender,
     regardless of its other sources.
     """
 
     number: Number
-    owed: Annotated[tuple[Partition, ...], Meta(max_length=65_536)]
+    must_fetch: Annotated[tuple[Partition, ...], Meta(max_length=65_536)] = msgspec.field(
+        name="owed"
+    )
 
 
 class DrainAnswer(Struct, frozen=True, array_like=True, tag=17):
     """The response to a draining node's progress query. It lists the partitions that the responder
     still has to fetch.
 
-    `unfilled` has the partitions that the responder owns but can't serve yet. `owed` has those that
+    `receiving` has the partitions that the responder owns but can't serve yet. `must_fetch` has those that
     it must still fetch from the draining node. `digest` identifies the responder's ring.
     """
 
     number: Number
     digest: str
-    unfilled: Annotated[tuple[Partition, ...], Meta(max_length=65_536)]
-    owed: Annotated[tuple[Partition, ...], Meta(max_length=65_536)]
+    receiving: Annotated[tuple[Partition, ...], Meta(max_length=65_536)] = msgspec.field(
+        name="unfilled"
+    )
+    must_fetch: Annotated[tuple[Partition, ...], Meta(max_length=65_536)] = msgspec.field(
+        name="owed"
+    )
 
 
 # --- anti-entropy: comparison of hash trees between owners ---------------------------------------
@@ -612,12 +619,12 @@ class ReapAnswer(Struct, frozen=True, array_like=True, tag=37):
     indexes into the proposal's rows.
 
     `agreed` lists the tombstones that may be removed. The member has durably promised to reject
-    those versions. `unlike` lists the keys for which the member stores different versions.
+    those versions. `mismatched` lists the keys for which the member stores different versions.
     """
 
     number: Number
     agreed: RowIndexes
-    unlike: RowIndexes
+    mismatched: RowIndexes = msgspec.field(name="unlike")
 
 
 class ReapCommit(Struct, frozen=True, array_like=True, tag=38):
@@ -730,12 +737,12 @@ class Accepted(Struct, frozen=True, array_like=True, tag=55):
 class VoteRequest(Struct, frozen=True, array_like=True, tag=56):
     """A candidate's request for a vote in `term` (Raft, section 5.2). The response is a `Vote`.
 
-    If `rehearsal` is true, the request is a pre-vote that commits the voter to nothing. Pre-votes
+    If `pre_vote` is true, the request is a pre-vote that commits the voter to nothing. Pre-votes
     keep a returning node from deposing a working master (Ongaro 2014, section 9.6).
     """
 
     term: Count
-    rehearsal: bool
+    pre_vote: bool = msgspec.field(name="rehearsal")
     voters: Count = 0
     """The checksum of the sender's founders, or 0 from earlier releases."""
     origin: Count = 0
@@ -746,10 +753,10 @@ class Vote(Struct, frozen=True, array_like=True, tag=57):
     """The response to a `VoteRequest`. `promised` is the highest term in which the voter has voted."""
 
     term: Count
-    rehearsal: bool
+    pre_vote: bool = msgspec.field(name="rehearsal")
     granted: bool
     promised: Count
-    copied: bool = False
+    intact: bool = msgspec.field(name="copied", default=False)
     """Whether the voter's disk has had a complete copy of a master's data."""
     served: bool = False
     """Whether the voter knows that a master has served requests."""
@@ -856,7 +863,7 @@ class RoomHandoffAck(Struct, frozen=True, array_like=True, tag=65):
     """Fencing token of the instance that was handed over."""
     by: Token
     refused: Annotated[str, Meta(max_length=256)] = ""
-    twin: bool = False
+    merged_duplicate: bool = msgspec.field(name="twin", default=False)
     """Whether the receiver also ran an instance of the room and merged the two."""
 
 
@@ -955,14 +962,14 @@ class BroadcastItems(Struct, frozen=True, array_like=True, tag=45):
 
     The batch isn't acknowledged, because digests detect any loss. `gone` lists streams with
     messages that the receiver missed and the sender no longer retains. `more` means that not all
-    missing messages fit, so the receiver should send another digest. `mended` marks a response to a
+    missing messages fit, so the receiver should send another digest. `recovered` marks a response to a
     digest.
     """
 
     items: Annotated[tuple[BroadcastItem, ...], Meta(max_length=65_536)]
     gone: StreamPositions = ()
     more: bool = False
-    mended: bool = False
+    recovered: bool = msgspec.field(name="mended", default=False)
 
 
 class BroadcastDigest(Struct, frozen=True, array_like=True, tag=46):
@@ -981,7 +988,7 @@ class SubscriberMessage(Struct, frozen=True, array_like=True, tag=47):
     """A message that is addressed to one subscriber on the receiving node. Subscribers are numbered
     from 1.
 
-    `ScatterCommand` and `PublishCommand.apart` send one such message for each subscriber. The
+    `ScatterCommand` and `PublishCommand.direct_copies` send one such message for each subscriber. The
     message isn't acknowledged, retained or recovered after a loss.
     """
 

@@ -104,7 +104,7 @@ class Node:
         name: NodeId,
         epoch: int,
         gossip: Address,
-        window: Address,
+        http_address: Address,
         config: Config,
         records: Records,
         rng: Random,
@@ -115,7 +115,7 @@ class Node:
         out = self._out = Outbox(name, epoch, config)
         cache = self._records = records = RecordCache(records)
         out.on_writes = cache.apply_writes
-        members = self.members = Membership(out, config.membership, gossip, window)
+        members = self.members = Membership(out, config.membership, gossip, http_address)
         out.piggyback = lambda room: members.rumours.take(room, len(members.claims))
         placement = self.placement = Placement(out, config, members)
         hints = self.hints = Hints(out, config.data, members, placement, records)
@@ -126,11 +126,11 @@ class Node:
             out, members, self.coordinator, records, rng
         )
         self.transfers = Transfers(out, config.data, members, placement, records, replica)
-        self.coordinator.reads.filling = self.transfers.filling
+        self.coordinator.reads.receiving = self.transfers.receiving
         self.trees = Trees(out, config.repair, cache, config.ring.partitions)
         cache.on_change = self._on_record_changed
         self.misplaced = MisplacedCopies(out, config.repair, placement, cache, hints, self.trees)
-        self.misplaced.on_drop = self.transfers.source.dropping
+        self.misplaced.on_drop = self.transfers.source.on_copy_dropped
         self.antientropy = AntiEntropy(
             out,
             config.repair,
@@ -142,10 +142,10 @@ class Node:
             self.coordinator.operations,
             self.misplaced,
         )
-        self.antientropy.filling = self.transfers.filling
+        self.antientropy.receiving = self.transfers.receiving
         self.drain = Drain(out, config, members, placement, records, self.transfers, hints)
         self.drain.complete_owners = self.misplaced.complete_owners
-        self.drain.prove_copies = self.antientropy.verify_misplaced_copies
+        self.drain.verify_copies = self.antientropy.verify_misplaced_copies
         operations = self.coordinator.operations
         self.reaper = Reaper(
             out, config.reap, members, placement, records, hints, operations, self.reaped_keys
@@ -247,7 +247,7 @@ class Node:
         }
 
     def _on_persisted(self, event: Persisted) -> None:
-        self._report.trouble, self._report.disk_full = event.trouble, event.disk_full
+        self._report.disk_error, self._report.disk_full = event.disk_error, event.disk_full
         self._count_commits(event.commits)
         self._out.persisted(event.token)
 
@@ -257,7 +257,7 @@ class Node:
             disks.commits = commits
 
     def _on_persist_refused(self, event: PersistRefused) -> None:
-        self._report.trouble, self._report.disk_full = event.reason, event.disk_full
+        self._report.disk_error, self._report.disk_full = event.reason, event.disk_full
         self._out.emit(PersistFailed(event.reason, event.disk_full))
         self.replica.retire_actors()
         self._out.persist_refused(event.token, event.reason)
@@ -265,13 +265,13 @@ class Node:
         self.reaper.rescan_all()
 
     def _on_process_measured(self, event: ProcessMeasured) -> None:
-        self._report.measured, self._report.trouble = event, event.trouble
+        self._report.measured, self._report.disk_error = event, event.disk_error
         self._report.disk_full = event.disk_full
         self._count_commits(event.commits)
         self.members.health.record_timer_lag(event.lag_us)
 
     def _on_corruption_found(self, event: CorruptionFound) -> None:
-        self._report.rotted += event.count
+        self._report.corrupt_entries += event.count
         self._out.emit(RecordCorrupted(event.kind, event.partition, event.count))
         if event.kind == "record":
             self.trees.invalidate((event.partition,))
@@ -281,7 +281,7 @@ class Node:
         self.coordinator.operations.abandon(event.id)
 
     def _on_fault_changed(self, event: FaultChanged) -> None:
-        self._report.faults = event.in_force
+        self._report.faults = event.active_faults
         if event.healed:
             self._out.emit(FaultHealed(event.kind, self.name, event.peers))
         else:
@@ -331,7 +331,9 @@ class Node:
             self.transfers.restore(state.complete, state.unproven)
             if state.drained:
                 self.drain.begin(leaving=False)
-        if drained or (state is None and (event.seeds or event.joins or self._report.rotted)):
+        if drained or (
+            state is None and (event.seeds or event.joins or self._report.corrupt_entries)
+        ):
             self._mark_all_incomplete()
         self.view_exchange.update_seeds(event.seeds, adopt_identity=self.identity.alone)
         config = self.config.membership
@@ -357,7 +359,7 @@ class Node:
         return disk_epoch
 
     def _on_names_changed(self, event: NamesChanged) -> None:
-        self.members.move(event.gossip, event.window)
+        self.members.move(event.gossip, event.http_address)
         self.view_exchange.update_seeds(event.seeds, adopt_identity=self._is_newcomer())
 
     def _is_newcomer(self) -> bool:
@@ -418,7 +420,7 @@ class Node:
         self.flows.on_member_alive(name)
         if self.policy.merges:
             self.hints.deliver(name)
-            self.transfers.pump()
+            self.transfers.run_pending()
             self.antientropy.peer_alive(name)
 
     def _on_ring_changed(self, old: Ring, new: Ring) -> None:
@@ -554,7 +556,7 @@ class Node:
             "remember": lambda _timer, _late: self._save_state(),
             "left": lambda _timer, _late: self.departure.finish_leaving(),
             "hints": lambda timer, _late: self.hints.retry(NodeId(timer[1])),
-            "transfers": lambda _timer, _late: self.transfers.pump(),
+            "transfers": lambda _timer, _late: self.transfers.run_pending(),
             "drain": lambda _timer, _late: self.drain.tick(),
             "spread": lambda timer, _late: self.topics.wake(timer[1]),
             "trees": lambda _timer, _late: self.trees.tick(),
@@ -615,7 +617,7 @@ def create_policy(
         case "single":
             return SingleMaster(out, config, relays)
         case "primary":
-            return Primary(out, config, relays, operations, coordinator.carry_out)
+            return Primary(out, config, relays, operations, coordinator.execute)
         case "failover":
             return Failover(out, members, records, operations, relays)
         case "majority":

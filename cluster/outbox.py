@@ -181,12 +181,12 @@ class Outbox:
         key: bytes = b"",
         about: NodeId = NOBODY,
         claims: tuple[Claim, ...] = (),
-        room: int = 0,
+        piggyback_bytes: int = 0,
     ) -> tuple[FactId, ...]:
         """Send a message to another node.
 
         Return the ID of the `MessageSent` event if the message is traced, and an empty tuple
-        otherwise. If `traced` is None, the rate limit for tracing decides. `room` is the number of
+        otherwise. If `traced` is None, the rate limit for tracing decides. `piggyback_bytes` is the number of
         bytes available for piggybacked membership updates.
         """
         kind, sent = KINDS[type(body)], self.sent
@@ -200,9 +200,9 @@ class Outbox:
             fact_ids = (self.emit(MessageSent(number, to, kind, 0, key_label, about)).id,)
         else:
             self.untraced += 1
-        if room:
+        if piggyback_bytes:
             included = {claim.name for claim in claims}
-            claims += tuple(c for c in self.piggyback(room) if c.name not in included)
+            claims += tuple(c for c in self.piggyback(piggyback_bytes) if c.name not in included)
         hlc = self._hlc + 1  # This inlines `_advance_clock`, because it runs for every message.
         if hlc < self.now:
             hlc = self.now
@@ -230,8 +230,8 @@ class Outbox:
     def cancel_timer(self, timer: TimerKey) -> None:
         self.effects.append(CancelTimer(timer))
 
-    def persist(self, writes: tuple[DiskWrite, ...], then: OnDisk | None = None) -> None:
-        """Request disk writes, and call the callback `then` when they finish.
+    def persist(self, writes: tuple[DiskWrite, ...], on_stored: OnDisk | None = None) -> None:
+        """Request disk writes, and call the callback `on_stored` when they finish.
 
         The callback receives an empty string on success, and an error message on failure. If
         `writes` is empty, the callback runs once all earlier writes are durable.
@@ -239,8 +239,8 @@ class Outbox:
         self._token += 1
         if writes:
             self.on_writes(writes)
-        if then is not None:
-            self._callbacks[self._token] = (self._cause, then)
+        if on_stored is not None:
+            self._callbacks[self._token] = (self._cause, on_stored)
         self.effects.append(Persist(self._token, writes))
 
     def persisted(self, token: int) -> None:
@@ -275,12 +275,12 @@ class Outbox:
         reason: str,
         *,
         failed: bool,
-        outlived_by: int = 0,
+        newer_epoch: int = 0,
         older_copy: bool = False,
         kind: HaltKind = "other",
     ) -> None:
         """Request that the driver stop this node."""
-        self.effects.append(Halt(reason, failed, outlived_by, older_copy, kind))
+        self.effects.append(Halt(reason, failed, newer_epoch, older_copy, kind))
 
 
 @lru_cache(maxsize=4_096)

@@ -61,8 +61,8 @@ class NodeReport(Struct):
     started_at: int = 0
     measured: ProcessMeasured = field(default_factory=lambda: ProcessMeasured(0, 0))
     faults: tuple[str, ...] = ()
-    trouble: str = ""
-    rotted: int = 0
+    disk_error: str = ""
+    corrupt_entries: int = 0
     bytes_in: int = 0
     pulsed_at: int = 0
     dropped: dict[str, int] = field(default_factory=dict[str, int])
@@ -75,7 +75,7 @@ class NodeReport(Struct):
     """(time, finished operations, failed operations) for each recent interval that had operations.
     """
     disk_full: bool = False
-    """Whether `trouble` reports a full disk."""
+    """Whether `disk_error` reports a full disk."""
 
     def boot(self, pid: int) -> None:
         self.pid = pid
@@ -136,27 +136,27 @@ class NodeReport(Struct):
             profile=self.config.profile,
             pid=self.pid,
             gossip=own.gossip,
-            window=own.window,
+            http_address=own.http_address,
             started_at=self.started_at,
             write_quorum=self.config.data.write_quorum,
             read_quorum=self.config.data.read_quorum,
             members=sources.members.known_members(),
             ring=sources.placement.table(),
             keys=self._count_owned_keys(),
-            filling=sources.transfers.waiting(),
+            receiving=sources.transfers.waiting(),
             hints=sources.hints.depths(),
             faults=self.faults,
             faults_allowed=self.config.faults_allowed,
-            trouble=self.trouble,
+            disk_error=self.disk_error,
             disk_full=self.disk_full,
             transfers=sources.transfers.rows(),
             trees=self._tree_comparisons(),
             drain=sources.drain.progress(),
             architecture=self.config.architecture.kind,
-            rule=sources.coordinator.policy.rule(),
+            followed_master=sources.coordinator.policy.rule(),
             rooms=tuple(sources.rooms.rows()),
             room_code=sources.rooms.code(),
-            stock=tuple(map(sources.records.keys, range(self.config.ring.partitions))),
+            keys_by_partition=tuple(map(sources.records.keys, range(self.config.ring.partitions))),
             cluster=format_cluster_name(self.config.cluster, self.out.identity),
             other_secrets=dict(self.other_secrets),
             new_disks=sources.members.replaced.names(),
@@ -198,25 +198,25 @@ class NodeReport(Struct):
                 bytes_in=self.bytes_in,
                 untraced=out.untraced,
                 keys=self._count_owned_keys(),
-                filling=len(sources.transfers.filling),
+                receiving=len(sources.transfers.receiving),
                 hints=sources.hints.depths(),
-                heard=dict(sources.members.last_heard),
+                last_contact=dict(sources.members.last_heard),
                 view=sources.members.digest(),
                 ring=sources.placement.ring.digest,
                 lag_us=measured.lag_us,
                 resident_bytes=measured.resident_bytes,
                 health=sources.members.health.score,
                 trees=self._tree_comparisons(),
-                rotted=self.rotted,
+                corrupt_entries=self.corrupt_entries,
                 queue=sources.coordinator.policy.queued(),
                 delivered=out.delivered,
                 rooms=sources.rooms.tally(),
                 room_code=sources.rooms.code(),
                 topics=sources.topics.subscribers.tally(out.published, measured.missed),
-                weights=measured.weights,
+                bytes_by_kind=measured.bytes_by_kind,
                 round_trips=sources.members.take_round_trips(),
                 disk_bytes=measured.disk_bytes,
-                trouble=self.trouble,
+                disk_error=self.disk_error,
                 disk_full=self.disk_full,
                 new_disks=sources.members.replaced.names(),
                 unproven=len(sources.transfers.unproven),

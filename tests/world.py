@@ -179,7 +179,7 @@ class World:
             len({n.members.digest() for n in nodes}) == 1
             and len({n.placement.ring.digest for n in nodes}) == 1
             and all(n.placement.ring.members == n.members.ring_members() for n in nodes)
-            and not any(n.transfers.filling for n in nodes)
+            and not any(n.transfers.receiving for n in nodes)
         )
 
     def owners(self, key: bytes) -> tuple[NodeId, ...]:

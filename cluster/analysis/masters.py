@@ -73,7 +73,7 @@ def with_fact(spans: Spans, fact: Fact, resumed_term: int | None) -> Spans:
         case NodeStarted() if resumed_term is None:
             return _end_span(spans, fact.node, fact.at)
         # The master might have changed before the observer connected.
-        case SnapshotTaken(rule=rule):
+        case SnapshotTaken(followed_master=rule):
             if rule.leads:
                 return _begin_span(spans, fact.node, rule.term, fact.at)
             return _end_span(spans, fact.node, fact.at)

@@ -122,7 +122,8 @@ def _shift_times(payload: Payload, ahead_us: int) -> Payload:
                 payload,
                 started_at=shift(payload.started_at),
                 members=tuple(
-                    replace(m, since=shift(m.since), heard=shift(m.heard)) for m in payload.members
+                    replace(m, since=shift(m.since), last_contact=shift(m.last_contact))
+                    for m in payload.members
                 ),
                 hints=tuple(replace(h, oldest_at=shift(h.oldest_at)) for h in payload.hints),
                 trees=tuple(replace(t, at=shift(t.at)) for t in payload.trees),
@@ -133,7 +134,7 @@ def _shift_times(payload: Payload, ahead_us: int) -> Payload:
             return replace(
                 payload,
                 hints=tuple(replace(h, oldest_at=shift(h.oldest_at)) for h in payload.hints),
-                heard={name: shift(at) for name, at in payload.heard.items()},
+                last_contact={name: shift(at) for name, at in payload.last_contact.items()},
                 trees=tuple(replace(t, at=shift(t.at)) for t in payload.trees),
             )
         case SuspicionRaised() | SuspicionConfirmed():

@@ -272,11 +272,12 @@ def _facts_response(request: HttpRequest, content: Fact | list[Fact]) -> HttpRes
 
 
 def with_field_names(value: Any) -> Any:
-    """Convert Structs recursively to dictionaries with field names. On the wire, they are encoded
-    as arrays.
+    """Convert Structs recursively to dictionaries, keyed by the stored field names. On the wire,
+    they are encoded as arrays.
     """
     if isinstance(value, Struct):
-        fields = {name: with_field_names(getattr(value, name)) for name in value.__struct_fields__}
+        names = zip(value.__struct_encode_fields__, value.__struct_fields__, strict=True)
+        fields = {key: with_field_names(getattr(value, name)) for key, name in names}
         tag = value.__struct_config__.tag
         return {"type": tag, **fields} if tag is not None else fields
     if isinstance(value, (tuple, list)):

@@ -71,10 +71,10 @@ def not_ready_reason(state: SnapshotTaken) -> str:
         return "it has left the cluster"
     if state.drain is not None:
         return "it is draining its partitions"
-    if state.trouble:
-        return f"its disk rejects writes: {state.trouble}"
-    if state.filling:
-        count = len(state.filling)
+    if state.disk_error:
+        return f"its disk rejects writes: {state.disk_error}"
+    if state.receiving:
+        count = len(state.receiving)
         return f"it is still receiving {count} {'partition' if count == 1 else 'partitions'}"
     if state.architecture != "masterless":
         return _master_problem(state)
@@ -106,12 +106,12 @@ def _quorum_problem(state: SnapshotTaken) -> str:
 
 def _master_problem(state: SnapshotTaken) -> str:
     """Return an error message if the node has no usable master, and otherwise an empty string."""
-    master, reachable = state.rule.master, _reachable(state)
-    if not master or (master == state.name and not state.rule.leads):
+    master, reachable = state.followed_master.master, _reachable(state)
+    if not master or (master == state.name and not state.followed_master.leads):
         return "it has no master"
     if master not in reachable:
         return f"it cannot reach the master {master}"
-    if state.rule.leads and state.voting is not None:
+    if state.followed_master.leads and state.voting is not None:
         founders = state.voting.founders
         if 2 * len(reachable.intersection(founders)) <= len(founders):
             return "it cannot reach a majority of the founders"
@@ -191,7 +191,7 @@ class NodeMetrics:
             "1 if the node is ready for clients, as reported by /healthz.",
             not not_ready_reason(state),
         )
-        yield _gauge("disk_refusing", "1 if the last disk write failed.", bool(state.trouble))
+        yield _gauge("disk_refusing", "1 if the last disk write failed.", bool(state.disk_error))
         yield _gauge(
             "faults",
             "Number of injected faults that are active on the node's links.",
@@ -233,7 +233,7 @@ class NodeMetrics:
         owned = sum(own_index in owners for owners in ring.owners)
         yield _gauge("partitions_owned", "Number of partitions that this node owns.", owned)
         help_text = "Number of owned partitions that are still being transferred to this node."
-        yield _gauge("partitions_filling", help_text, len(state.filling))
+        yield _gauge("partitions_filling", help_text, len(state.receiving))
         yield _gauge("keys", "Number of keys that this node stores in its partitions.", state.keys)
         hints = {str(hint.target): hint.count for hint in state.hints}
         yield _gauges(
@@ -285,7 +285,7 @@ class NodeMetrics:
         yield _counters("member_changes", help_text, "state", totals.state_changes)
         for event, help_text in EVENTS.items():
             yield _counter(event, help_text, totals.events[event])
-        damaged = totals.pulse.rotted if totals.pulse else 0
+        damaged = totals.pulse.corrupt_entries if totals.pulse else 0
         yield _counter(
             "disk_damaged", "Corrupt records and hints that were read from disk.", damaged
         )

@@ -28,7 +28,7 @@ class Progress:
 
 def _has_fetched(before: SnapshotTaken, after: SnapshotTaken) -> bool:
     keys = {row.partition: row.keys for row in before.transfers}
-    return len(after.filling) < len(before.filling) or any(
+    return len(after.receiving) < len(before.receiving) or any(
         row.keys > keys.get(row.partition, 0) for row in after.transfers
     )
 

@@ -36,7 +36,7 @@ async def is_serving(
     alive. If `allow_absent_members` is true, the cluster may have additional members that are not running.
     """
     snapshot = await _snapshot(http_address)
-    if snapshot is None or snapshot.filling:
+    if snapshot is None or snapshot.receiving:
         return False
     expected_members = frozenset(build_layout(architecture, RingConfig(), tuple(names)).members)
     ring_members = frozenset(snapshot.ring.members)
@@ -52,7 +52,7 @@ async def is_serving(
             names == known or architecture.kind == "masterless",
         )
     # A newly elected master leads only after it has read the state of a majority.
-    rule = snapshot.rule
+    rule = snapshot.followed_master
     has_master = bool(rule.master) and (rule.master != snapshot.name or rule.leads)
     return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
 
@@ -64,7 +64,11 @@ async def master_term(http_address: Address) -> int:
     If the architecture has no elections, the master's term is 1.
     """
     snapshot = await _snapshot(http_address)
-    return max(1, snapshot.rule.term) if snapshot is not None and snapshot.rule.leads else 0
+    return (
+        max(1, snapshot.followed_master.term)
+        if snapshot is not None and snapshot.followed_master.leads
+        else 0
+    )
 
 
 async def has_no_hints(http_address: Address) -> bool:

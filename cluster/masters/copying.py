@@ -33,15 +33,15 @@ def belongs_to(config: Config, partition: int, key: bytes) -> bool:
     return partition_of(key, config.ring.partitions) == partition
 
 
-def copy_page(config: Config, records: Records, ask: CopyRequest, seq: int) -> CopyPage | None:
+def copy_page(config: Config, records: Records, request: CopyRequest, seq: int) -> CopyPage | None:
     """Return the requested page of this node's records, or None if the partition doesn't exist."""
-    if ask.partition >= config.ring.partitions:
+    if request.partition >= config.ring.partitions:
         return None
     size = config.architecture.survey_bytes
-    rows = records.scan(ask.partition, ask.after, size)
-    last = not rows or not records.scan(ask.partition, rows[-1][0], 1)
+    rows = records.scan(request.partition, request.after, size)
+    last = not rows or not records.scan(request.partition, rows[-1][0], 1)
     page = tuple((key, record.versions) for key, record in rows)
-    return CopyPage(ask.number, ask.partition, page, last, seq)
+    return CopyPage(request.number, request.partition, page, last, seq)
 
 
 def scan_partition(config: Config, records: Records, partition: int) -> PartitionCopy:
@@ -61,18 +61,18 @@ class CopyReader:
         self,
         out: Outbox,
         members: Membership,
-        holder: NodeId,
+        source: NodeId,
         term: int,
         number: int,
-        taken: Callable[[int, PartitionCopy, int], None],
+        on_partition: Callable[[int, PartitionCopy, int], None],
     ) -> None:
         self._out = out
         self._config: ArchitectureConfig = out.config.architecture
         self._members = members
-        self.holder = holder
+        self.holder = source
         self.number = number
         self._term = term
-        self._on_partition = taken
+        self._on_partition = on_partition
         """Callback for each complete partition. It receives the partition, its records and the last
         page's `seq`.
         """
@@ -124,7 +124,9 @@ class MasterCopy:
     demonstrate.
     """
 
-    def __init__(self, out: Outbox, members: Membership, records: Records, *, alone: bool) -> None:
+    def __init__(
+        self, out: Outbox, members: Membership, records: Records, *, report_discards: bool
+    ) -> None:
         self._out = out
         self._members = members
         self._records = records
@@ -139,7 +141,7 @@ class MasterCopy:
         self._reader: CopyReader | None = None
         self._settled = True
         self._discarded = 0
-        self._report_discards = alone
+        self._report_discards = report_discards
         """Whether a master acknowledges writes without followers. If so, discarded writes are
         reported.
         """
@@ -180,20 +182,20 @@ class MasterCopy:
         elif self._received_seq < seq:
             self._copy_all()
 
-    def accept(self, body: Accept, extra: tuple[DiskWrite, ...], then: OnDisk) -> None:
-        """Store a write that the master has replicated to this node, and then call the callback
-        `then`. `extra` has additional disk writes to store at the same time.
+    def accept(self, body: Accept, extra_writes: tuple[DiskWrite, ...], callback: OnDisk) -> None:
+        """Store a write that the master has replicated to this node, and then call
+        `callback`. `extra_writes` has additional disk writes to store at the same time.
         """
         is_valid_key = belongs_to(self._out.config, body.partition, body.key)
         if not is_valid_key or not is_stamped(body.versions):
             return  # An invalid write gets no response.
         existing = self._records.load(body.partition, body.key)
-        writes = extra
+        writes = extra_writes
         if existing is None or stamp_of(existing.versions) < stamp_of(body.versions):
-            writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra)
+            writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra_writes)
         elif stamp_of(existing.versions) == stamp_of(body.versions):
             repeated = with_receipts(existing.versions, body.versions.receipts)
-            writes = (PutRecord(body.partition, body.key, Record(repeated)), *extra)
+            writes = (PutRecord(body.partition, body.key, Record(repeated)), *extra_writes)
         if self._received_seq >= 0 and body.seq > self._received_seq:
             if body.seq > self._received_seq + 1:
                 self._copy_all()
@@ -206,7 +208,7 @@ class MasterCopy:
                 self.durable = max(self.durable, received_seq)
             elif error and number == self._number:
                 self._copy_all()
-            then(error)
+            callback(error)
 
         self._out.persist(writes, on_stored)
 

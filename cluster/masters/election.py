@@ -32,7 +32,7 @@ class _Promise(msgspec.Struct, frozen=True, array_like=True):
 
     term: int = 0
     to: NodeId = NOBODY
-    copied: bool = False
+    intact: bool = False
     """Whether this node's disk is intact, which means that the node founded the cluster or has
     copied a master's data.
     """
@@ -103,7 +103,7 @@ class Election:
         self._promise = self.load()
         self._durable_term = self._promise.term
         if self._members.disks.restored:
-            self._promise = replace(self._promise, copied=False, lost=False, restored=True)
+            self._promise = replace(self._promise, intact=False, lost=False, restored=True)
         self._save(self._promise)
 
     # --- persistent state ---------------------------------------------------------------------
@@ -151,7 +151,7 @@ class Election:
             return "damaged"
         if self._promise.restored:
             return "restored"
-        return "voter" if self._promise.copied else "empty"
+        return "voter" if self._promise.intact else "empty"
 
     def voted_for(self, master: NodeId) -> bool:
         """Return whether this node's latest vote was for `master`. A vote from before the last
@@ -165,7 +165,7 @@ class Election:
         The node must be sure that it hasn't voted in a later term. A node whose disk was wiped
         could have forgotten such a vote.
         """
-        return self._promise.copied or self.voted_for(master)
+        return self._promise.intact or self.voted_for(master)
 
     def has_other_origin(self, origin: int) -> bool:
         """Return whether the cluster ID `origin` conflicts with the ID of this node's data.
@@ -198,7 +198,7 @@ class Election:
         """
         self.current = True
         origin = origin or self._promise.origin
-        promise = replace(self._promise, copied=True, lost=False, restored=False, origin=origin)
+        promise = replace(self._promise, intact=True, lost=False, restored=False, origin=origin)
         if promise != self._promise:
             self._save(promise)
 
@@ -231,7 +231,7 @@ class Election:
         if self._write_refused:
             self._save(self._promise)
 
-    def _save(self, promise: _Promise, then: Callable[[], None] | None = None) -> None:
+    def _save(self, promise: _Promise, callback: Callable[[], None] | None = None) -> None:
         self._promise, self._write_refused = promise, False
         self._founders.established = promise.served
 
@@ -239,26 +239,28 @@ class Election:
             self._write_refused = bool(error)
             if not error:
                 self._durable_term = max(self._durable_term, promise.term)
-                self.intact_on_disk = promise.copied
-                if then is not None:
-                    then()
+                self.intact_on_disk = promise.intact
+                if callback is not None:
+                    callback()
 
         self._out.persist((PutMeta(_STATE_KEY, msgspec.msgpack.encode(promise)),), on_stored)
 
-    def record_vote(self, term: int, to: NodeId, then: Callable[[], None] | None = None) -> None:
-        """Record a vote for `to` in a new term, and call `then` once the vote is on disk."""
+    def record_vote(
+        self, term: int, to: NodeId, callback: Callable[[], None] | None = None
+    ) -> None:
+        """Record a vote for `to` in a new term, and call `callback` once the vote is on disk."""
         self._candidacy = (0, False)
-        self._save(replace(self._promise, term=term, to=to), then)
+        self._save(replace(self._promise, term=term, to=to), callback)
 
     # --- requesting votes ---------------------------------------------------------------------
 
     def start_pre_vote(self) -> bool:
         """Start a pre-vote. Return True if this node's own vote is enough to win it."""
-        return self._request_votes(self.promised + 1, rehearsal=True)
+        return self._request_votes(self.promised + 1, pre_vote=True)
 
-    def start_election(self, then: Callable[[], None]) -> None:
-        """Start an election in a new term. If this node wins with only its own vote, call the
-        callback `then`.
+    def start_election(self, callback: Callable[[], None]) -> None:
+        """Start an election in a new term. If this node wins with only its own vote, call
+        `callback`.
         """
         term = self._voted_term = self.promised + 1
 
@@ -266,23 +268,23 @@ class Election:
             if (
                 self._promise.term == term
                 and self.may_vote
-                and self._request_votes(term, rehearsal=False)
+                and self._request_votes(term, pre_vote=False)
             ):
-                then()
+                callback()
 
         self.record_vote(term, self._out.name, on_vote_stored)
 
-    def _request_votes(self, term: int, *, rehearsal: bool) -> bool:
+    def _request_votes(self, term: int, *, pre_vote: bool) -> bool:
         """Request votes from the other voters. Return whether this node's own vote is already
         enough.
         """
-        self._candidacy, self._candidacy_started_at = (term, rehearsal), self._out.now
+        self._candidacy, self._candidacy_started_at = (term, pre_vote), self._out.now
         self._votes, self.quorum = {}, None
-        self._record_vote(self._out.name, self._make_vote(term, rehearsal=rehearsal, granted=True))
+        self._record_vote(self._out.name, self._make_vote(term, pre_vote=pre_vote, granted=True))
         if self._decide():
             return True
         origin = self._promise.origin if self._promise.served else 0
-        request = VoteRequest(term, rehearsal, self._founders.checksum, origin)
+        request = VoteRequest(term, pre_vote, self._founders.checksum, origin)
         for name in self._other_voters:
             state = self._members.state(name)
             if state is not None and state <= MemberState.DEAD:
@@ -297,16 +299,16 @@ class Election:
         `could` means that the pre-vote is won. `late` means that a supporting vote arrived after
         this node was elected.
         """
-        if (body.term, body.rehearsal) != self._candidacy or sender not in self.voters:
+        if (body.term, body.pre_vote) != self._candidacy or sender not in self.voters:
             return "waiting"
         if sender in self._granted_votes():
             return "waiting"
         self._record_vote(sender, body)
         if self.quorum is not None:
-            return "late" if not body.rehearsal and sender in self.supporters() else "waiting"
+            return "late" if not body.pre_vote and sender in self.supporters() else "waiting"
         if not self._decide():
             return "waiting"
-        return "could" if body.rehearsal else "elected"
+        return "could" if body.pre_vote else "elected"
 
     def wins_by_timeout(self) -> bool:
         """Check the election again after a wait for unresponsive voters. Return True if this node
@@ -317,7 +319,7 @@ class Election:
 
     def _record_vote(self, name: NodeId, vote: Vote) -> None:
         self._votes[name] = vote
-        self._founded = self._founded or vote.copied or vote.served or vote.restored
+        self._founded = self._founded or vote.intact or vote.served or vote.restored
 
     def _granted_votes(self) -> dict[NodeId, Vote]:
         return {name: vote for name, vote in self._votes.items() if vote.granted}
@@ -332,7 +334,7 @@ class Election:
 
     def _find_quorum(self) -> Quorum | None:
         granted = self._granted_votes()
-        if sum(vote.copied for vote in granted.values()) >= self.needed:
+        if sum(vote.intact for vote in granted.values()) >= self.needed:
             return "majority"
         if self._founded or self._founders.peer_established:
             return "unanimous" if granted.keys() == self.voters and self._may_resume() else None
@@ -352,17 +354,17 @@ class Election:
         lost = [
             vote
             for name, vote in self._votes.items()
-            if not vote.copied and (name not in self._bits or self._bits[name] & enrolled)
+            if not vote.intact and (name not in self._bits or self._bits[name] & enrolled)
         ]
         return len(lost) < self.needed or all(vote.restored for vote in lost)
 
     @property
-    def is_doubtful(self) -> bool:
+    def relies_on_unverified_voter(self) -> bool:
         """Whether the majority of votes relies on a voter whose data might be outdated. A voter's
         disk could have been restored from a backup without the voter knowing.
         """
         return (
-            sum(vote.copied and vote.current for vote in self._granted_votes().values())
+            sum(vote.intact and vote.current for vote in self._granted_votes().values())
             < self.needed
         )
 
@@ -372,10 +374,10 @@ class Election:
         If the result relies on a voter whose disk might be outdated, the election must wait for
         every reachable voter with an intact disk.
         """
-        if not self.is_doubtful:
+        if not self.relies_on_unverified_voter:
             return True
         # Earlier releases report `copied` even with a corrupt disk, and then never grant a vote.
-        if any(not v.granted and v.copied and v.voters for v in self._votes.values()):
+        if any(not v.granted and v.intact and v.voters for v in self._votes.values()):
             return False
         waited_us = self._out.now - self._candidacy_started_at
         return waited_us >= self._out.config.architecture.survey_timeout_us or all(
@@ -388,10 +390,10 @@ class Election:
 
     def count_valid_votes(self) -> int:
         """Return the number of valid votes for this node, including its own."""
-        return len(self.supporters()) + self.own_counts
+        return len(self.supporters()) + self.own_vote_counts
 
     @property
-    def own_counts(self) -> bool:
+    def own_vote_counts(self) -> bool:
         """Whether this node's vote for itself is valid and counts toward the majority."""
         own_vote = self._votes.get(self._out.name)
         return own_vote is not None and self._is_valid_vote(own_vote)
@@ -402,7 +404,7 @@ class Election:
         return tuple(sorted(counted - {self._out.name}))
 
     def _is_valid_vote(self, vote: Vote) -> bool:
-        return vote.granted and (vote.copied or self.quorum in ("founding", "unanimous"))
+        return vote.granted and (vote.intact or self.quorum in ("founding", "unanimous"))
 
     @property
     def has_served(self) -> bool:
@@ -424,17 +426,24 @@ class Election:
     # --- responding to vote requests ----------------------------------------------------------
 
     def on_vote_request(
-        self, body: VoteRequest, sender: NodeId, *, content: bool, cleared: bool = True
+        self,
+        body: VoteRequest,
+        sender: NodeId,
+        *,
+        master_is_recent: bool,
+        disk_verified: bool = True,
     ) -> bool:
         """Respond to a vote request, and return whether the candidate received a new vote.
 
-        `content` means that this node recently received a master's heartbeat. `cleared` is false
+        `master_is_recent` means that this node recently received a master's heartbeat. `disk_verified` is false
         while peers might still report that this disk is an older copy.
         """
-        eligible = cleared and self.may_vote and sender in self.voters
-        if body.rehearsal:
+        eligible = disk_verified and self.may_vote and sender in self.voters
+        if body.pre_vote:
             self._send_vote(
-                body, sender, granted=eligible and body.term > self.promised and not content
+                body,
+                sender,
+                granted=eligible and body.term > self.promised and not master_is_recent,
             )
             return False
         if eligible and body.term > self.promised:
@@ -446,19 +455,19 @@ class Election:
         return False
 
     def _send_vote(self, body: VoteRequest, sender: NodeId, *, granted: bool) -> None:
-        if granted and not body.rehearsal and self.promised != body.term:
+        if granted and not body.pre_vote and self.promised != body.term:
             granted = False  # This node voted in a later term while this vote was being stored.
-        vote = self._make_vote(body.term, rehearsal=body.rehearsal, granted=granted)
+        vote = self._make_vote(body.term, pre_vote=body.pre_vote, granted=granted)
         self._out.send(sender, self._members.address(sender), "stream", vote)
 
-    def _make_vote(self, term: int, *, rehearsal: bool, granted: bool) -> Vote:
+    def _make_vote(self, term: int, *, pre_vote: bool, granted: bool) -> Vote:
         promise = self._promise
         return Vote(
             term,
-            rehearsal,
+            pre_vote,
             granted,
             promise.term,
-            copied=promise.copied and not promise.lost,
+            intact=promise.intact and not promise.lost,
             served=promise.served,
             voters=self._founders.checksum,
             origin=promise.origin,

@@ -64,7 +64,7 @@ class Failover:
         self._writes = MasterWrites(
             out, out.config.data, members, records, operations, lambda holders: out.name in holders
         )
-        self._copy = MasterCopy(out, members, records, alone=True)
+        self._copy = MasterCopy(out, members, records, report_discards=True)
         self._term = 0
         """The highest term that this node knows of."""
         self._master: NodeId = NOBODY
@@ -98,13 +98,13 @@ class Failover:
 
     # --- choosing the master ------------------------------------------------------------------
 
-    def timer(self, words: TimerKey) -> None:
+    def timer(self, key: TimerKey) -> None:
         """Send a heartbeat if this node is the master, or take over if the master has timed out.
 
         As in Redis Sentinel, a returning node follows the node that sends heartbeats, regardless of
         its name.
         """
-        del words
+        del key
         now = self._out.now
         if now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us:
             self._last_contact_at = now

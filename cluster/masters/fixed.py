@@ -59,7 +59,7 @@ class SingleMaster:
     def peer_lost(self, name: NodeId) -> None:
         self._relays.on_peer_lost(name)
 
-    def timer(self, words: TimerKey) -> None:
+    def timer(self, key: TimerKey) -> None:
         """Do nothing, because this policy sets no timers."""
 
     def on_message(self, body: PolicyMessage, sender: NodeId) -> None:
@@ -92,11 +92,11 @@ class Primary(SingleMaster):
         config: ArchitectureConfig,
         relays: ForwardedRequests,
         operations: Operations,
-        carry_out: Callable[[Operation], None],
+        execute: Callable[[Operation], None],
     ) -> None:
         super().__init__(out, config, relays)
         self._operations = operations
-        self._execute = carry_out
+        self._execute = execute
         self._queue: deque[Operation] = deque()
         self._serving: Operation | None = None
         """The request that is being processed."""

@@ -48,22 +48,22 @@ class ForwardedRequests:
         key = op.request.key
         self._out.send(master, address, "stream", body, traced=op.traced, key=key)
 
-    def refuse(self, op: Operation, error: RefusalCode, why: str) -> None:
+    def refuse(self, op: Operation, error: RefusalCode, reason: str) -> None:
         """Reject a client operation. The error tells the client that the operation was definitely
         not applied.
         """
         is_read = isinstance(op.request, GetRequest)
         prefix = "not read" if is_read else "not written"
         outcome: Outcome = "failed" if is_read else "not written"
-        self._operations.finish(op, Refusal(503, error, f"{prefix}: {why}"), outcome)
+        self._operations.finish(op, Refusal(503, error, f"{prefix}: {reason}"), outcome)
 
-    def finish_unknown(self, op: Operation, why: str) -> None:
+    def finish_unknown(self, op: Operation, reason: str) -> None:
         """Finish an operation whose outcome is unknown."""
         if isinstance(op.request, GetRequest):
-            self._operations.finish(op, Refusal(503, "no answer", f"not read: {why}"), "failed")
+            self._operations.finish(op, Refusal(503, "no answer", f"not read: {reason}"), "failed")
             return
         context = op.versions.context
-        response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, why)
+        response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, reason)
         self._operations.finish(op, response, "maybe written")
 
     def on_master_response(self, body: Relayed, sender: NodeId) -> None:
@@ -90,13 +90,13 @@ class ForwardedRequests:
                     op, f"the connection to the master, {name}, was lost before it responded"
                 )
 
-    def expired(self, op: Operation, here: str = "") -> None:
+    def expired(self, op: Operation, local_reason: str = "") -> None:
         """Finish a client operation that timed out.
 
         If the operation was forwarded, the error says that the master didn't respond. If this node
-        is the master, `here` gives the reason to report.
+        is the master, `local_reason` gives the reason to report.
         """
-        if here and not op.relayed_to:
-            self.finish_unknown(op, op.trouble or here)
+        if local_reason and not op.relayed_to:
+            self.finish_unknown(op, op.last_error or local_reason)
             return
         self.finish_unknown(op, f"the master, {op.relayed_to}, did not respond in time")

@@ -6,7 +6,7 @@ the data of a majority (`Recovery`). A write is acknowledged once a majority has
 read is served once a majority has confirmed, after the read arrived, that there is no later term
 (`ReadIndex`). The minority side of a network partition stops serving and loses no data.
 
-As in Raft, a vote is persisted before it is sent (Ongaro 2014, 3.4), and a pre-vote (`rehearsal`)
+As in Raft, a vote is persisted before it is sent (Ongaro 2014, 3.4), and a pre-vote
 first checks whether the election could be won (9.6).
 
 The voters are the founders. Members that join later store replicas but don't vote, because changing
@@ -134,7 +134,7 @@ class Majority:
         )
         self._writes.on_refused = self._on_write_failed
         self._writes.make_heartbeat = self._make_heartbeat
-        self._copy = MasterCopy(out, members, records, alone=False)
+        self._copy = MasterCopy(out, members, records, report_discards=False)
         self._master: NodeId = NOBODY
         self._recovery: Recovery | None = None
         """The recovery in progress after this node won an election, or None."""
@@ -164,7 +164,7 @@ class Majority:
         """Whether this node's copy is about to be merged with those of a majority."""
 
     def stores_vote(self) -> bool:
-        return self._election.load().copied
+        return self._election.load().intact
 
     def boot(self) -> None:
         self._election.boot()
@@ -199,9 +199,9 @@ class Majority:
 
     # --- timers -------------------------------------------------------------------------------
 
-    def timer(self, words: TimerKey) -> None:
+    def timer(self, key: TimerKey) -> None:
         """Handle the heartbeat timer, or the timer that resumes work after a disk read."""
-        if words == ("read",):
+        if key == ("read",):
             self._resume_deferred_work()
             return
         now = self._out.now
@@ -231,7 +231,7 @@ class Majority:
         if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
             election.mark_intact(self._origin)
 
-    def _is_cleared(self, peer: NodeId, *, to_vote: bool) -> bool:
+    def _may_respond_to(self, peer: NodeId, *, to_vote: bool) -> bool:
         """Return whether this node may respond to `peer` yet.
 
         This node's disk might have been restored from an old backup, which only its peers can
@@ -298,8 +298,8 @@ class Majority:
             self._records,
             election.promised,
             needed,
-            own=election.own_counts,
-            thorough=election.quorum == "majority" and election.is_doubtful,
+            own_copy_counts=election.own_vote_counts,
+            wait_for_all=election.quorum == "majority" and election.relies_on_unverified_voter,
         )
         self._recovery = recovery
         for voter in self._election.supporters():
@@ -368,7 +368,7 @@ class Majority:
         for op in self._read_index.end():
             self._relays.refuse(op, "no master", reason)
         for op in list(self._operations.open.values()):
-            if not op.carried and not op.relayed_to:
+            if not op.executing and not op.relayed_to:
                 self._relays.finish_unknown(op, reason)
 
     def _on_write_failed(self, reason: str) -> None:
@@ -498,10 +498,12 @@ class Majority:
         master_is_recent = (
             self._elected or self._out.now - self._last_contact_at < self._config.election_after_us
         )
-        if not body.rehearsal and body.term > election.promised and self._elected:
+        if not body.pre_vote and body.term > election.promised and self._elected:
             self._resign(f"{sender} is a candidate for term {body.term}")
-        cleared = self._is_cleared(sender, to_vote=True)
-        if election.on_vote_request(body, sender, content=master_is_recent, cleared=cleared):
+        cleared = self._may_respond_to(sender, to_vote=True)
+        if election.on_vote_request(
+            body, sender, master_is_recent=master_is_recent, disk_verified=cleared
+        ):
             self._postpone_candidacy()
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
@@ -546,7 +548,7 @@ class Majority:
         if body.term < election.promised:
             self._reject_stale_master(body, sender)
             return False
-        if not self._is_cleared(sender, to_vote=False):
+        if not self._may_respond_to(sender, to_vote=False):
             return False
         if body.term > election.promised:
             self._enter_term(body.term, sender)
@@ -626,7 +628,7 @@ class Majority:
             return
         if body.served and self._election.has_other_origin(body.origin):
             return
-        if not self._is_cleared(sender, to_vote=True):
+        if not self._may_respond_to(sender, to_vote=True):
             body = replace(body, granted=False)
         if body.promised > self._election.promised:
             self._enter_term(body.promised, NOBODY)

@@ -35,8 +35,8 @@ class Recovery:
         term: int,
         needed: int,
         *,
-        own: bool,
-        thorough: bool = False,
+        own_copy_counts: bool,
+        wait_for_all: bool = False,
     ) -> None:
         self._out = out
         self._members = members
@@ -46,11 +46,11 @@ class Recovery:
         """Number of copies to read. A write that is in this many copies doesn't need to be
         rewritten.
         """
-        self._own_counts = own
+        self._own_counts = own_copy_counts
         """Whether this node's own disk counts as a copy. A new disk doesn't, because it lacks
         earlier writes.
         """
-        self._thorough = thorough
+        self._thorough = wait_for_all
         """Whether to wait for every voter that was queried and is still reachable."""
         self._readers: dict[NodeId, CopyReader] = {}
         self._copies: dict[NodeId, dict[int, PartitionCopy]] = {}

@@ -124,10 +124,10 @@ def restamp_record(stamp: WriteStamp, versions: Versions) -> Versions:
 
 
 def apply_write(
-    held: Versions, request: WriteRequest, stamp: WriteStamp, now: int, limits: DataConfig
+    stored: Versions, request: WriteRequest, stamp: WriteStamp, now: int, limits: DataConfig
 ) -> Versions | Refusal:
     """Return the record that results from a write, or a `Refusal` if the write is rejected."""
-    if (refusal := check_precondition(request, held)) is not None:
+    if (refusal := check_precondition(request, stored)) is not None:
         return refusal
     match request:
         case PutRequest(_, value, content_type):
@@ -136,7 +136,7 @@ def apply_write(
             return make_stamped_record(stamp, None, "", now)
         case request:
             actor = actor_of(stamp.master, stamp.term)
-            result = update_versions(held, actor, request.update, now, limits)
+            result = update_versions(stored, actor, request.update, now, limits)
             if isinstance(result, UpdateRejection):
                 return Refusal(409, "does not fit", f"not written: {result.why}")
             newest = result.siblings[-1]
@@ -194,14 +194,14 @@ class MasterWrites:
         members: Membership,
         records: Records,
         operations: Operations,
-        enough: Callable[[set[NodeId]], bool],
+        is_committed: Callable[[set[NodeId]], bool],
     ) -> None:
         self._out = out
         self._config = config
         self._members = members
         self._records = records
         self._operations = operations
-        self._is_committed = enough
+        self._is_committed = is_committed
         self.term = 0
         self.seq = 0
         self.round = 0
@@ -283,7 +283,7 @@ class MasterWrites:
             if term != self.term:
                 return
             if error:
-                op.trouble, self._archive = error, ReceiptArchive()
+                op.last_error, self._archive = error, ReceiptArchive()
                 if (write := self._writes.pop(op.number, None)) is not None:
                     self._finish_write(write, committed=False)
                 self.on_refused(error)

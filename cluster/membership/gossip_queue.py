@@ -16,7 +16,7 @@ SKIPPED_CLAIMS_MAX: Final = 8
 
 def claim_size(claim: Claim) -> int:
     """Return an upper bound for the encoded size of a membership record, in bytes."""
-    text_length = len(claim.name) + len(claim.gossip) + len(claim.window) + len(claim.accuser)
+    text_length = len(claim.name) + len(claim.gossip) + len(claim.http_address) + len(claim.accuser)
     return 4 * text_length // 3 + 53
 
 

@@ -81,7 +81,7 @@ class ClusterIdentity:
         if saved is not None:
             self._out.identity, self.before = saved.identity, saved.before
         else:
-            self._out.identity = f"{FOUNDER}{self._out.epoch:011x}-{event.chance}"
+            self._out.identity = f"{FOUNDER}{self._out.epoch:011x}-{event.random_hex}"
             self.before = event.last_epoch
             self._save()
         self._started_to_join = bool(event.seeds or event.joins)

@@ -292,7 +292,7 @@ class Membership:
                     "Otherwise, stop the other process, give it a different name, and "
                     "restart this node (with an empty data directory, if it asks for one)",
                     failed=True,
-                    outlived_by=claim.epoch,
+                    newer_epoch=claim.epoch,
                     kind="name-taken",
                 )
             return
@@ -512,10 +512,10 @@ class Membership:
     def move(self, gossip: Address, http_address: Address) -> None:
         """Announce new gossip and HTTP addresses for this node."""
         own = self.own
-        if (own.gossip, own.window) == (gossip, http_address) or self.leaving:
+        if (own.gossip, own.http_address) == (gossip, http_address) or self.leaving:
             return
         self._announce(
-            replace(own, incarnation=own.incarnation + 1, gossip=gossip, window=http_address)
+            replace(own, incarnation=own.incarnation + 1, gossip=gossip, http_address=http_address)
         )
 
     def leave(self, *, drained: bool = False) -> None:

@@ -149,7 +149,7 @@ class Prober:
         claims = (claim,) if claim is not None and is_suspected and self._config.buddy else ()
         ping = Ping(number, target, self._members.disks.commits)
         return self._out.send(
-            target, address, "datagram", ping, claims=claims, room=PIGGYBACK_BYTES_MAX
+            target, address, "datagram", ping, claims=claims, piggyback_bytes=PIGGYBACK_BYTES_MAX
         )
 
     # --- incoming messages and timeouts -------------------------------------------------------
@@ -159,7 +159,7 @@ class Prober:
         if ping.target == self._members.me:
             self._members.note_commits(sender, ping.commits)
             ack = Ack(ping.number, ping.target, self._members.disks.commits)
-            self._out.send(sender, source, "datagram", ack, room=PIGGYBACK_BYTES_MAX)
+            self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
         """Ping a member on behalf of a node that can't reach it."""
@@ -252,7 +252,7 @@ class Prober:
                 "datagram",
                 PingReq(number, probe.target, claim.gossip, self._config.nacks),
                 about=probe.target,
-                room=PIGGYBACK_BYTES_MAX,
+                piggyback_bytes=PIGGYBACK_BYTES_MAX,
             )
 
     def probe_ended(self, number: int, late_us: int) -> None:
@@ -304,4 +304,4 @@ class Prober:
     def send_gossip(self, target: NodeId) -> None:
         """Send a gossip packet with pending membership updates to one member."""
         address = self._members.address(target)
-        self._out.send(target, address, "datagram", Gossip(), room=PIGGYBACK_BYTES_MAX)
+        self._out.send(target, address, "datagram", Gossip(), piggyback_bytes=PIGGYBACK_BYTES_MAX)

@@ -168,15 +168,15 @@ class Handoffs:
         for waiter in waiters:
             self._runner.respond(waiter.caller, RoomResponse(waiter.reply, sender, body.by))
         downtime_us = out.now - process.since
-        if body.twin:
+        if body.merged_duplicate:
             out.emit(NameLost(process.name, process.token, sender))
         out.emit(
             RoomMoved(
                 process.name, process.token, sender, process.size, downtime_us, len(process.queue)
             )
         )
-        detail = f"{sender} runs a duplicate" if body.twin else f"to {sender}"
-        self._runner.remove(process, "lost" if body.twin else "moved", detail)
+        detail = f"{sender} runs a duplicate" if body.merged_duplicate else f"to {sender}"
+        self._runner.remove(process, "lost" if body.merged_duplicate else "moved", detail)
         self._redirect_queued(process, sender)
         self.start_queued()
 

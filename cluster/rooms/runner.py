@@ -250,7 +250,7 @@ class RoomRunner:
         """
         for giver, token, twin in process.givers:
             if giver in self._members.claims:
-                ack = RoomHandoffAck(process.name, token, process.token, twin=twin)
+                ack = RoomHandoffAck(process.name, token, process.token, merged_duplicate=twin)
                 self._out.send(giver, self._members.address(giver), "stream", ack)
         process.givers.clear()
 

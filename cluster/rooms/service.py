@@ -349,7 +349,7 @@ class RoomService:
     def _on_handoff(self, handoff: RoomHandoff, sender: NodeId) -> None:
         process = self.running.get(handoff.room)
         if process is not None and process.taken == handoff.token and process.stored:
-            ack = RoomHandoffAck(handoff.room, handoff.token, process.token, twin=False)
+            ack = RoomHandoffAck(handoff.room, handoff.token, process.token, merged_duplicate=False)
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
         is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving

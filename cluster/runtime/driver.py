@@ -215,7 +215,7 @@ class Driver:
         """Apply changed DNS results, which may include this node's own addresses."""
         if self._links is not None:
             self._links.readdress(event.gossip)
-            self._links.http_address = event.window
+            self._links.http_address = event.http_address
         self.feed(event)
 
     async def drain_feeds(self, seconds: float) -> None:
@@ -307,8 +307,8 @@ class Driver:
         if self.halted.done():
             return
         self.halted.set_result(halt)
-        if halt.outlived_by:
-            self._store.raise_epoch(halt.outlived_by)
+        if halt.newer_epoch:
+            self._store.raise_epoch(halt.newer_epoch)
         if halt.older_copy:
             self._store.mark_stale()
         self._timers.clear()

@@ -134,7 +134,7 @@ class SimulatedCluster:
 
     def transfers_finished(self) -> bool:
         """Return whether all partition transfers have finished."""
-        return not any(node.transfers.filling for node in self.running())
+        return not any(node.transfers.receiving for node in self.running())
 
     def settled(self) -> bool:
         """Return whether the nodes agree on the ring and all partition transfers have finished."""

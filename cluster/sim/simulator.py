@@ -485,7 +485,7 @@ class World:
             disk_error = NO_SPACE if host.disk.full else ""
             commits = host.disk.commits
             measurement = ProcessMeasured(
-                host.lag_us, 0, host.bytes_out, trouble=disk_error, commits=commits
+                host.lag_us, 0, host.bytes_out, disk_error=disk_error, commits=commits
             )
             self._feed(host, measurement)
             host.lag_us = host.bytes_out = 0
@@ -563,7 +563,7 @@ class World:
             case Halt():
                 host.halted = effect
                 host.disk.crash(committed=True)
-                host.disk.epoch = max(host.disk.epoch, effect.outlived_by)
+                host.disk.epoch = max(host.disk.epoch, effect.newer_epoch)
                 self._on_process_exit(host, silent=False)
 
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:

@@ -189,9 +189,9 @@ class LivenessPhase:
 
     def _pending_transfers(self) -> str:
         filling = [
-            f"{node.name} is still receiving {len(node.transfers.filling)} partitions"
+            f"{node.name} is still receiving {len(node.transfers.receiving)} partitions"
             for node in self._cluster.running()
-            if node.transfers.filling
+            if node.transfers.receiving
         ]
         return self._disagreement() or "; ".join(filling)
 

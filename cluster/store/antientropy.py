@@ -50,11 +50,11 @@ class ComparisonRound(Struct):
     peer: NodeId
     digest: str
     started: int
-    asked_at: int
+    requested_at: int
     """Time when the latest request was sent, in microseconds."""
     number: int
     """Number of the request whose response is expected next."""
-    likeness: TreeComparison
+    comparison: TreeComparison
     """Result of the comparison so far."""
     compared: int = 0
     leaves: deque[tuple[int, int]] = field(default_factory=deque[tuple[int, int]])
@@ -99,7 +99,7 @@ class AntiEntropy:
         self._replica = replica
         self._operations = operations
         self._misplaced = misplaced
-        self.filling: set[int] = set()
+        self.receiving: set[int] = set()
         """Partitions that this node owns but is still receiving. `Transfers` maintains this set."""
         self._shared: dict[NodeId, tuple[int, ...]] = {}
         self._shared_cache_key: tuple[str, tuple[int, ...]] = ("", ())
@@ -153,7 +153,7 @@ class AntiEntropy:
         return partition < ring.partitions and self._out.name in ring.owners[partition]
 
     def _is_ready(self, partition: int) -> bool:
-        return partition not in self.filling and self._trees.ready(partition)
+        return partition not in self.receiving and self._trees.ready(partition)
 
     def _record_comparison(
         self, comparison: TreeComparison, compared: int, round_: ComparisonRound | None
@@ -184,7 +184,7 @@ class AntiEntropy:
         """End the current round if it has timed out, and start the next round if one is due."""
         now, config = self._out.now, self._config
         round_ = self._round
-        if round_ is not None and now - round_.asked_at >= config.exchange_timeout_us:
+        if round_ is not None and now - round_.requested_at >= config.exchange_timeout_us:
             self._end_round(responded=False)
         if self._round is None:
             self._misplaced.refresh()
@@ -194,7 +194,7 @@ class AntiEntropy:
     def _schedule_tick(self) -> None:
         now, config = self._out.now, self._config
         if self._round is not None:
-            due = self._round.asked_at + config.exchange_timeout_us
+            due = self._round.requested_at + config.exchange_timeout_us
         else:
             due = min(
                 (self._due_at(p) for p in self._shared_partitions() if self._members.alive(p)),
@@ -313,10 +313,10 @@ class AntiEntropy:
             self._consecutive_rounds[peer] = consecutive
         # The next round starts immediately after a repair, and sooner than usual if the trees
         # aren't known to be equal.
-        interval = self._round_interval(peer) // (1 if round_.likeness.clean and responded else 4)
+        interval = self._round_interval(peer) // (1 if round_.comparison.clean and responded else 4)
         self._due[peer] = self._out.now + (config.build_pause_us if repeat_now else interval)
         if responded:
-            self._record_comparison(round_.likeness, round_.compared, round_)
+            self._record_comparison(round_.comparison, round_.compared, round_)
 
     # --- initiator ----------------------------------------------------------------------------
 
@@ -334,21 +334,21 @@ class AntiEntropy:
             self._end_round(responded=False)
             self._schedule_tick()
 
-    def on_leaves(self, answer: TreeLeaves, sender: NodeId) -> None:
+    def on_leaves(self, response: TreeLeaves, sender: NodeId) -> None:
         """Handle the peer's list of differing partitions, and queue the leaves that need repair."""
-        round_ = self._matching_round(answer.number, sender)
-        if round_ is None or answer.refused:
+        round_ = self._matching_round(response.number, sender)
+        if round_ is None or response.refused:
             self._abort_round(round_)
             return
         differing = moving = 0
-        if answer.unready:
+        if response.unready:
             # The response doesn't name the partitions that aren't ready, so an unlisted partition
             # can't be assumed to be equal.
-            listed_partitions = {partition for partition, _ in answer.differing}
+            listed_partitions = {partition for partition, _ in response.differing}
             round_.misplaced = {
                 p: root for p, root in round_.misplaced.items() if p in listed_partitions
             }
-        for partition, remote_leaves in answer.differing:
+        for partition, remote_leaves in response.differing:
             if partition in round_.misplaced:
                 self._queue_misplaced_leaves(round_, partition, remote_leaves)
                 continue
@@ -376,11 +376,11 @@ class AntiEntropy:
             round_.leaves_differ += len(stable_leaves)
             capacity = self._config.leaves_per_round - len(round_.leaves)
             round_.leaves.extend((partition, leaf) for leaf in stable_leaves[:capacity])
-        round_.likeness = replace(
-            round_.likeness,
+        round_.comparison = replace(
+            round_.comparison,
             differing=differing,
             moving=moving,
-            unready=round_.likeness.unready + answer.unready,
+            unready=round_.comparison.unready + response.unready,
         )
         self._send_next_keys()
 
@@ -427,18 +427,18 @@ class AntiEntropy:
     def _start_step(self, round_: ComparisonRound) -> int:
         self._number += 1
         round_.number = self._number
-        round_.asked_at = self._out.now
+        round_.requested_at = self._out.now
         return self._number
 
-    def on_records(self, answer: LeafRecords, sender: NodeId) -> None:
+    def on_records(self, response: LeafRecords, sender: NodeId) -> None:
         """Merge the records that the peer sent, and then push the versions that the peer lacks."""
-        round_ = self._matching_round(answer.number, sender)
-        if round_ is None or answer.refused or not round_.leaves:
+        round_ = self._matching_round(response.number, sender)
+        if round_ is None or response.refused or not round_.leaves:
             self._abort_round(round_)
             return
         partition, _ = round_.leaves[0]
         push: dict[bytes, Versions] = {}
-        for key, remote_versions in answer.records:
+        for key, remote_versions in response.records:
             local_versions = round_.rows.get(key)
             merged = merge(local_versions, remote_versions) if local_versions else remote_versions
             if merged != local_versions and partition not in round_.misplaced:
@@ -446,11 +446,11 @@ class AntiEntropy:
                 round_.repaired += 1
             if merged != remote_versions:
                 push[key] = merged
-        for key in answer.wanted:
+        for key in response.wanted:
             local_versions = round_.rows.get(key)
             if local_versions is not None:
                 push[key] = local_versions
-        round_.next = answer.upto
+        round_.next = response.upto
         if not push:
             self._advance(round_)
             return
@@ -459,14 +459,14 @@ class AntiEntropy:
         body = LeafPush(number, round_.digest, partition, tuple(push.items()))
         self._out.send(sender, self._members.address(sender), "stream", body)
 
-    def on_push_response(self, number: int, sender: NodeId, refused: str) -> None:
+    def on_push_response(self, number: int, sender: NodeId, error: str) -> None:
         """Handle the peer's response to the records that this node sent it. If the peer stored
         them, continue with the next page.
         """
         round_ = self._matching_round(REPAIR_NUMBERS - number, sender)
         if round_ is None or not round_.pushing:
             return
-        if refused:
+        if error:
             self._abort_round(round_)
             return
         round_.repaired += round_.pushing

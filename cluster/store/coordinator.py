@@ -90,13 +90,13 @@ class Coordinator:
         forwarded = reply_to.node and not reply_to.relayed
         previous_causes = self._out.set_causes(op.causes) if op.causes else None
         if forwarded or self.policy.admit_operation(op):
-            self.carry_out(op)
+            self.execute(op)
         if previous_causes is not None:
             self._out.set_causes(previous_causes)
         if not self._timer_due:
             self._schedule_sweep()
 
-    def carry_out(self, op: Operation) -> None:
+    def execute(self, op: Operation) -> None:
         """Execute an operation on the replicas of its key."""
         request = op.request
         if (
@@ -104,7 +104,7 @@ class Coordinator:
             and needs_read(request.update)
             # The other architectures apply updates to their only replica.
             and self._placement.uses_fallbacks
-            and self.writes.mints_here(op)
+            and self.writes.applies_locally(op)
         ):
             self._read_first(op, request)
         else:
@@ -127,15 +127,15 @@ class Coordinator:
         previous_causes = self._out.set_causes(op.causes)
         self._contact_replicas(op)
         self._out.set_causes(previous_causes)
-        self._wake_by(op.carried_at + self._config.replica_timeout_us)
+        self._wake_by(op.executing_since + self._config.replica_timeout_us)
 
     def _reject_unread(self, op: Operation, reason: str) -> None:
         detail = f"not written: this update must read the key from a quorum first ({reason})"
         self.operations.finish(op, Refusal(503, "no quorum", detail), "not written")
 
     def _contact_replicas(self, op: Operation) -> None:
-        op.carried = True
-        op.carried_at = self._out.now
+        op.executing = True
+        op.executing_since = self._out.now
         self._awaiting_replicas.append(op.number)
         request = op.request
         if isinstance(request, GetRequest):
@@ -208,7 +208,7 @@ class Coordinator:
             self._awaiting_replicas.popleft()
         if self._awaiting_replicas:
             oldest_waiting = self.operations.open[self._awaiting_replicas[0]]
-            due = min(due, oldest_waiting.carried_at + self._config.replica_timeout_us)
+            due = min(due, oldest_waiting.executing_since + self._config.replica_timeout_us)
         while (
             self._awaiting_speculation and self._awaiting_speculation[0] not in self.operations.open
         ):
@@ -232,7 +232,7 @@ class Coordinator:
         self._speculate()
         while self._awaiting_replicas:
             op = self.operations.open.get(self._awaiting_replicas[0])
-            if op is not None and now - op.carried_at < self._config.replica_timeout_us:
+            if op is not None and now - op.executing_since < self._config.replica_timeout_us:
                 break
             self._awaiting_replicas.popleft()
             if op is not None:
@@ -246,7 +246,7 @@ class Coordinator:
                 break
             if op.awaited_read:
                 self._reject_unread(op, "the read timed out")
-            elif not op.carried:
+            elif not op.executing:
                 self.policy.expired(op)
             elif isinstance(op.request, GetRequest):
                 self.reads.expire(op)
@@ -277,7 +277,7 @@ class Coordinator:
         """
         self.policy.peer_lost(name)
         for op in list(self.operations.open.values()):
-            if op.carried and name in op.pending:
+            if op.executing and name in op.pending:
                 self._replace_replica(op, name)
 
 

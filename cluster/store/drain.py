@@ -59,7 +59,7 @@ class _OwnerProgress(Struct):
     asked: tuple[int, ...] = ()
     """Partitions that the member was asked to fetch from this node."""
     digest: str = ""
-    unfilled: frozenset[int] = field(default_factory=frozenset[int])
+    receiving: frozenset[int] = field(default_factory=frozenset[int])
     """Partitions that the member is still receiving."""
 
 
@@ -103,7 +103,7 @@ class Drain:
         """Callback into `antientropy` that counts the owners that have all of this node's data in a
         partition.
         """
-        self.prove_copies: Callable[[], None] = lambda: None
+        self.verify_copies: Callable[[], None] = lambda: None
         """Callback that makes `antientropy` update the result of `complete_owners` immediately."""
         self.rooms: Callable[[], str] = str
         """Callback that describes what the rooms on this node are waiting for. It returns an empty
@@ -181,7 +181,7 @@ class Drain:
         elif self._leaving and now - self._started_at >= self._config.data.drain_max_us:
             self._finish("timeout")
         else:
-            self.prove_copies()
+            self.verify_copies()
             self._report_progress()
             self._schedule_tick()
 
@@ -233,15 +233,15 @@ class Drain:
                 assignments.setdefault(recipient, []).append(partition)
         return assignments
 
-    def on_response(self, answer: DrainAnswer, sender: NodeId) -> None:
+    def on_response(self, response: DrainAnswer, sender: NodeId) -> None:
         owner = self._owners.get(sender)
-        if owner is None or owner.number != answer.number:
+        if owner is None or owner.number != response.number:
             return
-        owner.digest = answer.digest
-        owner.unfilled = frozenset(answer.unfilled)
-        if answer.digest == self._placement.ring.digest:
+        owner.digest = response.digest
+        owner.receiving = frozenset(response.receiving)
+        if response.digest == self._placement.ring.digest:
             for partition in owner.asked:
-                if partition not in answer.owed:
+                if partition not in response.must_fetch:
                     self._fetched_by[partition] = sender
 
     def _update_progress(self) -> None:
@@ -282,7 +282,7 @@ class Drain:
             owner = self._owners.get(name)
             if owner is None or owner.digest != ring.digest:
                 return f"{name} to use the same ring"
-            if partition in owner.unfilled:
+            if partition in owner.receiving:
                 return f"{name} to receive partition {partition}"
         if len(live) < min(self._config.data.write_quorum, len(owners)):
             down_owner = next(n for n in owners if n not in live)
@@ -305,14 +305,14 @@ class Drain:
 
     # --- responding to other draining nodes ---------------------------------------------------
 
-    def on_request(self, ask: DrainAsk, sender: NodeId) -> None:
+    def on_request(self, request: DrainAsk, sender: NodeId) -> None:
         if sender not in self._members.claims:
             return
         answer = DrainAnswer(
-            ask.number,
+            request.number,
             self._placement.ring.digest,
             self._transfers.waiting(),
-            self._transfers.fetch_from_draining(sender, ask.owed),
+            self._transfers.fetch_from_draining(sender, request.must_fetch),
         )
         self._out.send(sender, self._members.address(sender), "stream", answer)
 
@@ -326,13 +326,13 @@ class Departure:
         members: Membership,
         placement: Placement,
         drain: Drain,
-        tell: Callable[[NodeId], None],
+        send_gossip: Callable[[NodeId], None],
     ) -> None:
         self._out = out
         self._members = members
         self._placement = placement
         self._drain = drain
-        self._send_gossip = tell
+        self._send_gossip = send_gossip
         """Callback that immediately sends pending membership updates to one member."""
         self._waiting: list[RequestId] = []
 
@@ -352,14 +352,14 @@ class Departure:
         for name in self._members.others(MemberState.SUSPECT):
             self._send_gossip(name)
 
-    def on_drain_ended(self, how: DrainOutcome) -> None:
+    def on_drain_ended(self, outcome: DrainOutcome) -> None:
         """Finish leaving the cluster, now that the transfer of this node's data has ended. If the
         local data is no longer needed, first record that on disk.
         """
-        if how == "drained" and self._placement.has_quorum_of_members():
+        if outcome == "drained" and self._placement.has_quorum_of_members():
             # The mark must be durable before the announcement, because peers then expect this node
             # to return without data.
-            mark = PutMeta("left", how.encode())
+            mark = PutMeta("left", outcome.encode())
             self._out.persist((mark,), lambda refused: self._depart(drained=not refused))
         else:
             self._depart(drained=False)

@@ -246,7 +246,7 @@ class Hints:
                 return name
         return None
 
-    def on_write_response(self, number: int, refused: str) -> None:
+    def on_write_response(self, number: int, error: str) -> None:
         """Handle the response to one delivered hint, and send the next batch when this batch is
         complete.
         """
@@ -255,7 +255,7 @@ class Hints:
         if target is None or batch is None or number not in batch.waiting:
             return
         sent = batch.waiting.pop(number)
-        if refused:
+        if error:
             batch.refused = True
         else:
             batch.done.append(sent)

@@ -6,7 +6,7 @@ disk.
 
 The trees are built page by page from disk at startup, and are rebuilt periodically. If a rebuilt
 leaf differs from the leaf in memory, the disk no longer contains what was written.
-`TreeRebuilt.mended` counts such leaves.
+`TreeRebuilt.corrected_leaves` counts such leaves.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ class _BuildTotals(Struct):
 
     partitions: int = 0
     keys: int = 0
-    mended: int = 0
+    corrected_leaves: int = 0
     """Number of leaves whose rebuilt hash differed from the hash in memory."""
 
 
@@ -246,7 +246,7 @@ class Trees:
             byte_budget -= self._build_page(byte_budget)
         if self._totals.partitions and not self._queue and self._build is None:
             totals, self._totals = self._totals, _BuildTotals()
-            self._out.emit(TreeRebuilt(totals.partitions, totals.keys, totals.mended))
+            self._out.emit(TreeRebuilt(totals.partitions, totals.keys, totals.corrected_leaves))
         self._schedule_tick()
 
     def _build_page(self, byte_budget: int) -> int:
@@ -277,7 +277,7 @@ class Trees:
             self._invalid.discard(partition)
         else:
             old_leaves = self._leaves.get(partition, self._empty)
-            self._totals.mended += sum(
+            self._totals.corrected_leaves += sum(
                 a != b for a, b in zip(old_leaves, build.leaves, strict=True)
             )
         root = 0

@@ -78,22 +78,22 @@ class Operation(Struct):
     owner maps to an empty name.
     """
     asked: set[NodeId] = set()
-    covered: set[NodeId] = set()
+    replaced: set[NodeId] = set()
     """Unresponsive replicas for which a fallback node has been contacted."""
     done: list[NodeId] = []
     values: dict[NodeId, Versions] = {}
-    differ: bool = False
+    replicas_differ: bool = False
     """Whether the replicas returned different versions."""
     candidates: deque[NodeId] = field(default_factory=_empty_queue)
     """Nodes to contact next, in order."""
     readers: tuple[NodeId, ...] = ()
     """Nodes that were available when the read started. A node that returns later isn't queried."""
     primaries: int = 0
-    denials: int = 0
+    complete_owner_responses: int = 0
     """Number of responses from owners that have the complete partition, according to both their
     ring and this node's ring. Only these responses can prove that a key doesn't exist.
     """
-    met_filling: bool = False
+    saw_incomplete_replica: bool = False
     """Whether the read reached an owner that is still receiving the partition. If so, the read
     waits for every queried node.
     """
@@ -104,7 +104,7 @@ class Operation(Struct):
     """
     abandoned: bool = False
     """Whether the client has disconnected, in which case no response is sent."""
-    carried: bool = False
+    executing: bool = False
     """Whether this node executes the operation on the ring's replicas. Otherwise, the
     architecture's policy handles it.
     """
@@ -113,9 +113,9 @@ class Operation(Struct):
     forwarded_to: bool = False
     refusals: int = 0
     """Number of nodes that rejected the forwarded request."""
-    trouble: str = ""
+    last_error: str = ""
     """The latest error that a replica returned."""
-    carried_at: int = 0
+    executing_since: int = 0
     """The time at which the replicas were first contacted, in microseconds."""
     awaited_read: int = 0
     """The number of the read that this update is waiting for, or 0."""
@@ -158,8 +158,8 @@ class Latencies:
         """99th percentile of read latency in the latest interval that had reads, in microseconds.
         """
 
-    def add(self, kind: ClientOperationKind, took_us: int, *, good: bool) -> None:
-        if not good:
+    def add(self, kind: ClientOperationKind, took_us: int, *, succeeded: bool) -> None:
+        if not succeeded:
             self._failed += 1
         if kind == "get":
             self._gets += 1
@@ -326,7 +326,7 @@ class Operations:
         duration = self._out.now - op.started
         from_client = not op.reply_to.node and not op.reply_to.internal
         if from_client:
-            self.latencies.add(op.kind, duration, good=outcome in ("ok", "absent"))
+            self.latencies.add(op.kind, duration, succeeded=outcome in ("ok", "absent"))
         if op.traced:
             live_siblings = sum(1 for s in op.versions.siblings if s.value is not None)
             self._out.emit(

@@ -74,7 +74,7 @@ class Policy(Protocol):
         """Handle a broken connection to a member, whose pending responses may never arrive."""
         ...
 
-    def timer(self, words: TimerKey) -> None:
+    def timer(self, key: TimerKey) -> None:
         """Handle the expiry of a timer with the key `("policy", *words)`."""
         ...
 
@@ -120,7 +120,7 @@ class Masterless:
     def peer_lost(self, name: NodeId) -> None:
         """Do nothing, because the coordinator handles the member's pending requests."""
 
-    def timer(self, words: TimerKey) -> None:
+    def timer(self, key: TimerKey) -> None:
         """Do nothing, because this policy sets no timers."""
 
     def on_message(self, body: PolicyMessage, sender: NodeId) -> None:

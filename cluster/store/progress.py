@@ -59,11 +59,11 @@ class PartitionTransfer(Struct):
     """Members that have sent all of their data, complete or not, since the transfer last had to
     wait.
     """
-    given: set[NodeId] = field(default_factory=set[NodeId])
+    incomplete_sources: set[NodeId] = field(default_factory=set[NodeId])
     """Members that have sent all pages of an incomplete replica. They send data again only when
     their replica is complete.
     """
-    silent: set[NodeId] = field(default_factory=set[NodeId])
+    unresponsive: set[NodeId] = field(default_factory=set[NodeId])
     """Sources that failed to respond to a page request. Other sources are tried first."""
     progress: dict[NodeId, SourceProgress] = field(default_factory=dict[NodeId, SourceProgress])
     """Progress of each source that has sent part of its data."""
@@ -78,12 +78,12 @@ class PartitionTransfer(Struct):
     source: NodeId = NOBODY
     number: int = 0
     """Request number of the page that is in flight or being persisted, or 0 if there is none."""
-    asked_at: int = 0
+    requested_at: int = 0
     started: int = 0
     """Time when the transfer from the current source started, in microseconds."""
     started_size: int = 0
     """Bytes that the current source had already sent in earlier attempts or before a restart."""
-    told: int = 0
+    reported_at: int = 0
     """Time of the latest progress report, in microseconds."""
     keys: int = 0
     """Number of keys received from all sources so far."""
@@ -226,19 +226,22 @@ class SourceChoice:
         """
         drainers = sorted(self.undrained(transfer))
         if drainers or transfer.only_drainers:
-            return min(drainers, key=lambda n: n in transfer.silent, default=None)
+            return min(drainers, key=lambda n: n in transfer.unresponsive, default=None)
         ranked = self._placement.ring.ranking(transfer.partition)
         alive = self._members.others(MemberState.ALIVE)
         fetched_from = transfer.asked | transfer.merged
         names = [n for n in ranked if n in alive and n not in fetched_from]
         names += [n for n in alive if n not in ranked and n not in fetched_from]
-        return min(names, key=lambda n: n in transfer.silent, default=None)
+        return min(names, key=lambda n: n in transfer.unresponsive, default=None)
 
     def is_recheck(self, transfer: PartitionTransfer) -> bool:
         """Return whether this node is querying a source that has already sent an incomplete copy of
         the partition. Such a source should send data again only if its copy is now complete.
         """
-        return transfer.source in transfer.given and transfer.source not in self.undrained(transfer)
+        return (
+            transfer.source in transfer.incomplete_sources
+            and transfer.source not in self.undrained(transfer)
+        )
 
     def describe_wait(self, transfer: PartitionTransfer) -> str:
         """Describe what a transfer is waiting for after it has tried every live member."""

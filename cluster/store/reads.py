@@ -55,7 +55,7 @@ class Reads:
         self._placement = placement
         self._replica = replica
         self._operations = operations
-        self.filling: set[int] = set()
+        self.receiving: set[int] = set()
         """Partitions that this node owns but is still receiving. `Transfers` maintains this set."""
 
     def begin(self, op: Operation, request: GetRequest) -> None:
@@ -92,13 +92,13 @@ class Reads:
         key = op.request.key
         if node == self._out.name:
             versions = self._replica.read(op.partition, key)
-            filling, owner = op.partition in self.filling, self._placement.owns(op.partition)
-            self.value(op.number, node, versions, filling=filling, owner=owner)
+            filling, owner = op.partition in self.receiving, self._placement.owns(op.partition)
+            self.value(op.number, node, versions, receiving=filling, owner=owner)
             return
         self._operations.send(op, node, ReplicaRead(op.number, op.partition, key))
 
     def value(
-        self, number: int, node: NodeId, versions: Versions, *, filling: bool, owner: bool
+        self, number: int, node: NodeId, versions: Versions, *, receiving: bool, owner: bool
     ) -> None:
         """Handle a replica's response to a read. `owner` is true if the replica owns the partition
         in its own ring.
@@ -111,16 +111,16 @@ class Reads:
             op.versions = versions
         elif versions != op.versions:
             op.versions = merge(op.versions, versions)
-            op.differ = True
+            op.replicas_differ = True
         op.values[node] = versions
-        if filling:
-            op.met_filling = True
+        if receiving:
+            op.saw_incomplete_replica = True
             self._query_next(op)
         else:
             op.done.append(node)
             if node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
-                op.denials += owner
+                op.complete_owner_responses += owner
         if len(op.done) >= op.w or not op.pending:
             self._check_progress(op)
 
@@ -150,7 +150,7 @@ class Reads:
         """
         if op.answered:
             return
-        if self._has_quorum(op) and not (op.met_filling and op.pending):
+        if self._has_quorum(op) and not (op.saw_incomplete_replica and op.pending):
             if not (op.all_owners and self._awaits_owner(op)):
                 self._conclude(op)
         elif not op.pending:
@@ -163,7 +163,7 @@ class Reads:
         timed out doesn't count.
         """
         owners = self._placement.ring.owners[op.partition]
-        return any(node in op.pending and node not in op.covered for node in owners)
+        return any(node in op.pending and node not in op.replaced for node in owners)
 
     def _conclude(self, op: Operation) -> None:
         """Finish a read that has a quorum. If the key wasn't found, query the remaining nodes
@@ -173,7 +173,7 @@ class Reads:
             self._finish(op)
             return
         self._query_remaining(op)
-        if op.answered or op.pending.keys() - op.covered:
+        if op.answered or op.pending.keys() - op.replaced:
             return
         if self._is_proven_absent(op):
             self._finish(op)
@@ -212,7 +212,7 @@ class Reads:
         That is the case when so many owners lack the key that the remaining owners can't form a
         write quorum.
         """
-        return op.denials > self._placement.ring.replicas - self._write_quorum()
+        return op.complete_owner_responses > self._placement.ring.replicas - self._write_quorum()
 
     def _write_quorum(self) -> int:
         """Return the number of replicas that an acknowledged write is stored on."""
@@ -251,11 +251,11 @@ class Reads:
             self._operations.latencies.speculated += 1
             self._query_next(op)
 
-    def replace(self, op: Operation, silent: NodeId) -> None:
+    def replace(self, op: Operation, unresponsive_node: NodeId) -> None:
         """Continue a read without an unresponsive replica. A late response from that replica still
         counts.
         """
-        op.covered.add(silent)
+        op.replaced.add(unresponsive_node)
         if self._has_quorum(op) and not op.answered:
             self._conclude(op)
         else:
@@ -273,7 +273,7 @@ class Reads:
             detail = self._describe_unknown_outcome(op)
         else:
             detail = f"only {self._count_quorum_responses(op)} of {max(op.w, op.pw)} required replicas responded"
-            if op.met_filling:
+            if op.saw_incomplete_replica:
                 detail += "; other replicas are still receiving the partition"
         self._operations.finish(op, Refusal(503, "no quorum", detail), "failed")
 
@@ -291,7 +291,7 @@ class Reads:
         out_of_reach = () if op.versions.siblings else self._unreachable_members(op)
         response = ReadResponse(op.versions, tuple(op.done), op.primaries, out_of_reach)
         self._operations.finish(op, response, "ok" if exists else "absent")
-        if op.differ:
+        if op.replicas_differ:
             self._repair(op)
 
     def _repair(self, op: Operation) -> None:

@@ -25,8 +25,8 @@ from cluster.values.versions import (
     EMPTY,
     Record,
     Versions,
+    actor_for_write,
     merge,
-    minting_actor,
     put,
     size,
     with_receipts,
@@ -163,12 +163,12 @@ class Replica:
         """
         self._retired_serial = self._serial
 
-    def mint(
+    def apply_client_write(
         self,
         partition: int,
         request: WriteRequest,
         hint_for: NodeId,
-        then: OnDisk,
+        on_stored: OnDisk,
         observed: Versions = EMPTY,
         on_repeat: Callable[[Receipts], None] | None = None,
     ) -> Versions | Refusal:
@@ -189,11 +189,13 @@ class Replica:
             return _TOO_MANY_HINTS
         record = self._records.load(partition, key)
         self._serial += 1
-        actor = minting_actor(
+        actor = actor_for_write(
             record, self._out.name, self._out.epoch, self._serial, self._retired_serial
         )
         before = (
-            record.versions if record is not None else self._reaped_keys.remains(partition, key)
+            record.versions
+            if record is not None
+            else self._reaped_keys.last_versions(partition, key)
         )
         if observed.siblings:
             before = merge(before, observed)
@@ -203,7 +205,11 @@ class Replica:
                 on_repeat(applied)
             unchanged = with_receipts(before, applied)
             self._store(
-                partition, key, Record(unchanged, record.mine if record else ""), hint_for, then
+                partition,
+                key,
+                Record(unchanged, record.local_actor if record else ""),
+                hint_for,
+                on_stored,
             )
             return unchanged
         after = self._apply_request(before, actor, request)
@@ -224,7 +230,7 @@ class Replica:
             self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
         if before.receipts:
             self._archive.keep_dropped(key, before.receipts, after.receipts)
-        self._store(partition, key, Record(after, actor), hint_for, then)
+        self._store(partition, key, Record(after, actor), hint_for, on_stored)
         return after
 
     def _add_receipts(self, after: Versions, actor: str, request: WriteRequest) -> Versions:
@@ -285,25 +291,25 @@ class Replica:
         key: bytes,
         versions: Versions,
         hint_for: NodeId = NOBODY,
-        then: OnDisk | None = None,
+        on_stored: OnDisk | None = None,
     ) -> None:
-        """Merge another replica's versions into the local record, and call `then` when the result
+        """Merge another replica's versions into the local record, and call `on_stored` when the result
         is on disk.
 
         An empty or oversized key is ignored. An empty key would be mistaken for the start of a
         scan, which would then never advance.
         """
         if not 0 < len(key) <= self._out.config.data.key_bytes_max:
-            self._out.persist((), then)
+            self._out.persist((), on_stored)
             return
         record = self._records.load(partition, key)
         if record is None:
             newer_versions = self._reaped_keys.filter_write(partition, key, versions)
             if newer_versions.siblings or not versions.siblings:
-                self._store(partition, key, Record(newer_versions), hint_for, then)
+                self._store(partition, key, Record(newer_versions), hint_for, on_stored)
             else:
                 # The write is older than a delete that was already reaped.
-                self._out.persist((), then)
+                self._out.persist((), on_stored)
             return
         held = (
             self._with_archived(key, record.versions, versions)
@@ -312,19 +318,19 @@ class Replica:
         )
         after = merge(held, versions)
         if after == record.versions and not hint_for and self._placement.owns(partition):
-            self._out.persist((), then)
+            self._out.persist((), on_stored)
             return
         if after.receipts:
             self._archive.keep_dropped(key, record.versions.receipts, after.receipts)
-        self._store(partition, key, Record(after, record.mine), hint_for, then)
+        self._store(partition, key, Record(after, record.local_actor), hint_for, on_stored)
 
-    def _with_archived(self, key: bytes, held: Versions, incoming: Versions) -> Versions:
-        """Return `held` with the archived receipts of the writes that `incoming` repeats."""
+    def _with_archived(self, key: bytes, stored: Versions, incoming: Versions) -> Versions:
+        """Return `stored` with the archived receipts of the writes that `incoming` repeats."""
         recalled = self._archive.recall(key, incoming.receipts)
         if not recalled:
-            return held
-        applied = tuple(r for r in recalled if held.context.get(r.actor, 0) >= r.counter)
-        return Versions(held.context, held.siblings, join_receipts(held.receipts, applied))
+            return stored
+        applied = tuple(r for r in recalled if stored.context.get(r.actor, 0) >= r.counter)
+        return Versions(stored.context, stored.siblings, join_receipts(stored.receipts, applied))
 
     def _hint_targets(self, partition: int, hint_for: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes to which this node must deliver a write later (hinted handoff). The
@@ -335,7 +341,7 @@ class Replica:
         return (hint_for,) if hint_for else self._placement.ring.owners[partition]
 
     def _store(
-        self, partition: int, key: bytes, record: Record, hint_for: NodeId, then: OnDisk | None
+        self, partition: int, key: bytes, record: Record, hint_for: NodeId, on_stored: OnDisk | None
     ) -> None:
         writes: list[DiskWrite] = [PutRecord(partition, key, record)]
         if not self._placement.owns(partition):
@@ -344,8 +350,8 @@ class Replica:
             for target in targets:
                 hint = self._hints.add(target, partition, key)
                 if hint is None:
-                    if then is not None:
-                        then(f"{self._out.name} has reached its limit of hints for {target}")
+                    if on_stored is not None:
+                        on_stored(f"{self._out.name} has reached its limit of hints for {target}")
                     return
                 writes.append(hint)
             if self._out.may_trace():
@@ -355,7 +361,7 @@ class Replica:
             hint = self._hints.add(hint_for, partition, key)
             if hint is not None:
                 writes.append(hint)
-        self._out.persist(tuple(writes), then)
+        self._out.persist(tuple(writes), on_stored)
 
 
 def _find_higher_token(key: bytes, before: Versions, after: Versions, actor: str) -> Token:

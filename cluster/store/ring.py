@@ -166,7 +166,7 @@ def build_layout(
         case "primary":
             master = fixed_master(architecture)
             workers = tuple(name for name in ordered if name != master)
-            return by_modulo(workers or (master,), ring.partitions)
+            return build_modulo_ring(workers or (master,), ring.partitions)
         case "failover" | "majority":
             return _fully_replicated_ring(ordered, ring.partitions)
 
@@ -177,7 +177,7 @@ def fixed_master(architecture: ArchitectureConfig) -> NodeId:
 
 
 @lru_cache(maxsize=256)
-def by_modulo(workers: tuple[NodeId, ...], partitions: int) -> Ring:
+def build_modulo_ring(workers: tuple[NodeId, ...], partitions: int) -> Ring:
     """Return a table that assigns each partition to one worker, by hash modulo the number of
     workers.
 

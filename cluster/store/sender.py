@@ -70,29 +70,29 @@ class TransferSource:
             elif partition in self._successors:
                 self._successors[partition] &= set(owners)
 
-    def dropping(self, partition: int) -> None:
+    def on_copy_dropped(self, partition: int) -> None:
         """Record that this node is deleting its copy of a partition that it used to own. The copy
         is no longer offered to other nodes as complete.
         """
         self._successors.pop(partition, None)
 
-    def is_complete_for(self, partition: int, asker: NodeId) -> bool:
-        """Return whether this node has all of the data that `asker` needs for a partition."""
-        return partition in self.complete or asker in self._successors.get(partition, ())
+    def is_complete_for(self, partition: int, requester: NodeId) -> bool:
+        """Return whether this node has all of the data that `requester` needs for a partition."""
+        return partition in self.complete or requester in self._successors.get(partition, ())
 
-    def serve(self, fetch: Fetch, asker: NodeId) -> None:
+    def serve(self, fetch: Fetch, requester: NodeId) -> None:
         """Send one page of a partition to the node that requested it."""
         ring = self._placement.ring
-        if asker not in self._members.claims:
+        if requester not in self._members.claims:
             return
         partition = fetch.partition
         refused = ""
-        is_complete = self.is_complete_for(partition, asker)
+        is_complete = self.is_complete_for(partition, requester)
         rows: list[tuple[bytes, Record]] = []
         last, total = True, 0
         if fetch.digest != ring.digest:
             refused = f"{self._out.name} to use the same ring"
-        elif partition < ring.partitions and (is_complete or not fetch.only_if_whole):
+        elif partition < ring.partitions and (is_complete or not fetch.only_if_complete):
             total = self._records.keys(partition)
             if total:
                 limit = self._config.transfer_page_bytes
@@ -102,4 +102,4 @@ class TransferSource:
                 last = not self._records.scan(partition, rows[-1][0], 1)
         records = tuple((key, record.versions) for key, record in rows)
         page = FetchPage(fetch.number, partition, records, last, is_complete, refused, total)
-        self._out.send(asker, self._members.address(asker), "stream", page)
+        self._out.send(requester, self._members.address(requester), "stream", page)

@@ -130,9 +130,9 @@ class ReapedKeys:
         """Return the version vector that a deleted key had when its tombstone was removed. Return
         an empty vector if the key has no entry.
         """
-        return self.remains(partition, key).context
+        return self.last_versions(partition, key).context
 
-    def remains(self, partition: int, key: bytes) -> Versions:
+    def last_versions(self, partition: int, key: bytes) -> Versions:
         """Return a deleted key's context and receipts, or `EMPTY` if the key has no entry."""
         entry = self._entries.get((partition, key)) if self._entries else None
         return Versions(entry.context, (), entry.receipts) if entry is not None else EMPTY
@@ -143,7 +143,7 @@ class ReapedKeys:
 
         The result might contain no versions.
         """
-        remains = self.remains(partition, key)
+        remains = self.last_versions(partition, key)
         return merge(versions, remains) if remains.context else versions
 
 
@@ -312,16 +312,16 @@ class Reaper:
             self._waiting_on = reason
             self._out.emit(ReapingWaited(partition, keys, reason))
 
-    def on_response(self, answer: ReapAnswer, sender: NodeId) -> None:
+    def on_response(self, response: ReapAnswer, sender: NodeId) -> None:
         """Handle a member's response to this node's proposal to remove tombstones. When every
         member has agreed, commit the removal.
         """
         round_ = self._round
-        if round_ is None or round_.number != answer.number or sender not in round_.waiting:
+        if round_ is None or round_.number != response.number or sender not in round_.waiting:
             return
         round_.waiting.remove(sender)
-        round_.agreed &= set(answer.agreed)
-        for index in answer.unlike:
+        round_.agreed &= set(response.agreed)
+        for index in response.mismatched:
             if sender != self._out.name and 0 <= index < len(round_.rows):
                 key, versions = round_.rows[index]
                 write = ReplicaWrite(0, round_.partition, key, versions)
@@ -347,11 +347,11 @@ class Reaper:
 
     # --- confirming ---------------------------------------------------------------------------
 
-    def on_proposal(self, ask: ReapAsk, sender: NodeId) -> None:
+    def on_proposal(self, proposal: ReapAsk, sender: NodeId) -> None:
         """Validate another node's proposal to remove tombstones, and respond to it."""
-        is_valid = ask.partition < self._placement.ring.partitions
-        if is_valid and sender in self._members.claims and len(ask.rows) <= self._config.batch:
-            self._confirm(ask, sender)
+        is_valid = proposal.partition < self._placement.ring.partitions
+        if is_valid and sender in self._members.claims and len(proposal.rows) <= self._config.batch:
+            self._confirm(proposal, sender)
 
     def _confirm(self, proposal: ReapAsk, proposer: NodeId) -> None:
         agreed: list[int] = []
@@ -380,11 +380,11 @@ class Reaper:
             lambda refused: None if refused else self._respond(proposer, answer),
         )
 
-    def _respond(self, proposer: NodeId, answer: ReapAnswer) -> None:
+    def _respond(self, proposer: NodeId, response: ReapAnswer) -> None:
         if proposer == self._out.name:
-            self.on_response(answer, proposer)
+            self.on_response(response, proposer)
         else:
-            self._out.send(proposer, self._members.address(proposer), "stream", answer)
+            self._out.send(proposer, self._members.address(proposer), "stream", response)
 
     def on_commit(self, commit: ReapCommit, sender: NodeId) -> None:
         """Handle the notice that every member has agreed to remove a batch of tombstones, by

@@ -115,7 +115,7 @@ class Transfers:
         self._throttle = Throttle(config.transfer_bytes_per_s)
         self._alone = False
         """Whether this node is joining and hasn't found another member yet, so no source exists."""
-        self.filling: set[int] = set()
+        self.receiving: set[int] = set()
         """Partitions that this node owns but is still receiving. The coordinator shares this set.
         """
         self.unproven: set[int] = set()
@@ -192,24 +192,24 @@ class Transfers:
             if restored and (saved := self._load_progress(partition)) is not None:
                 transfer.merged = set(saved.merged)
                 transfer.progress = saved.progress
-        self.filling.clear()
-        self.filling.update(incomplete)
+        self.receiving.clear()
+        self.receiving.update(incomplete)
         if obsolete := self._cancelled - incomplete:
             self._cancelled -= obsolete
             self._store_cancelled()
         if new_partitions:
             self._out.emit(TransfersQueued(tuple(new_partitions), self._config.transfers_parallel))
-        self.pump()
+        self.run_pending()
 
     def waiting(self) -> tuple[int, ...]:
         """Return the sorted partitions that this node is still receiving."""
-        return tuple(sorted(self.filling))
+        return tuple(sorted(self.receiving))
 
     def is_complete(self) -> bool:
         """Return whether this node has received all of its partitions from enough complete
         replicas.
         """
-        return not (self.filling or self.unproven)
+        return not (self.receiving or self.unproven)
 
     def rows(self) -> tuple[TransferRow, ...]:
         now, needed = self._out.now, self._choice.needed()
@@ -221,14 +221,16 @@ class Transfers:
             self._stored.discard(partition)
             self._out.persist((PutMeta(_progress_name(partition), b""),))
 
-    def fetch_from_draining(self, leaver: NodeId, partitions: tuple[int, ...]) -> tuple[int, ...]:
+    def fetch_from_draining(
+        self, draining_node: NodeId, partitions: tuple[int, ...]
+    ) -> tuple[int, ...]:
         """Start fetching partitions from a member that is being drained, and return the partitions
         that haven't been fetched yet.
 
         For each of these partitions that this node owns, the member is added as a source. A
         transfer is started if none is running.
         """
-        remaining = tuple(p for p in partitions if not self._choice.has_fetched(leaver, p))
+        remaining = tuple(p for p in partitions if not self._choice.has_fetched(draining_node, p))
         for partition in remaining:
             if partition >= self._placement.ring.partitions or not self._placement.owns(partition):
                 continue
@@ -237,40 +239,40 @@ class Transfers:
                 transfer = self._transfers[partition] = PartitionTransfer(
                     partition, only_drainers=True
                 )
-            transfer.drainers.add(leaver)
+            transfer.drainers.add(draining_node)
         if remaining:
-            self.pump()
+            self.run_pending()
         return remaining
 
     # --- operator commands --------------------------------------------------------------------
 
-    def command(self, request: RequestId, order: TransferCommand) -> None:
+    def command(self, request: RequestId, command: TransferCommand) -> None:
         """Cancel or resume the transfer of one partition, and respond when the change is on disk."""
-        partition = order.partition
+        partition = command.partition
         transfer = self._transfers.get(partition)
         if (
             transfer is None
             or transfer.only_drainers
-            or (order.act == "resume" and not transfer.cancelled)
+            or (command.act == "resume" and not transfer.cancelled)
         ):
-            expected_state = "being transferred to" if order.act == "cancel" else "cancelled on"
+            expected_state = "being transferred to" if command.act == "cancel" else "cancelled on"
             detail = f"partition {partition} is not {expected_state} {self._out.name}"
             self._out.reply(request, Refusal(409, "no such transfer", detail))
             return
-        if order.act == "cancel" and not transfer.cancelled:
+        if command.act == "cancel" and not transfer.cancelled:
             self._release_source(transfer)
             transfer.cancelled = True
             transfer.waiting_on = CANCELLED
             self._cancelled.add(partition)
             self._out.emit(TransferCancelled(partition))
-        elif order.act == "resume":
+        elif command.act == "resume":
             transfer.cancelled = False
             transfer.waiting_on = ""
             transfer.retry_at = transfer.waited = 0
             self._cancelled.discard(partition)
             self._out.emit(TransferResumed(partition))
         self._store_cancelled(request)
-        self.pump()
+        self.run_pending()
 
     def _store_cancelled(self, request: RequestId | None = None) -> None:
         def on_persisted(refused: str) -> None:
@@ -287,7 +289,7 @@ class Transfers:
 
     # --- requesting pages ---------------------------------------------------------------------
 
-    def pump(self) -> None:
+    def run_pending(self) -> None:
         """Run as many transfers as the limits allow, and set a timer for the transfers that have to
         wait.
         """
@@ -296,7 +298,7 @@ class Transfers:
             return
         now = self._out.now
         for transfer in active:
-            elapsed = now - transfer.asked_at
+            elapsed = now - transfer.requested_at
             if transfer.number and elapsed >= self._config.transfer_timeout_us:
                 self._stall(
                     transfer, f"{transfer.source} has not responded for {elapsed // 1_000} ms"
@@ -323,7 +325,7 @@ class Transfers:
         transfer tries other sources before it retries this one.
         """
         self._out.emit(TransferStalled(transfer.partition, transfer.source, reason))
-        transfer.silent.add(transfer.source)
+        transfer.unresponsive.add(transfer.source)
         self._release_source(transfer)
 
     def _advance(self, transfer: PartitionTransfer) -> None:
@@ -350,7 +352,7 @@ class Transfers:
         """
         self._set_waiting(transfer, self._choice.describe_wait(transfer))
         transfer.asked.clear()
-        transfer.silent.clear()
+        transfer.unresponsive.clear()
 
     def _set_waiting(self, transfer: PartitionTransfer, reason: str) -> None:
         if reason != transfer.waiting_on:
@@ -365,14 +367,14 @@ class Transfers:
     def _request_page(self, transfer: PartitionTransfer) -> None:
         self._number += 1
         transfer.number = self._number
-        transfer.asked_at = self._out.now
+        transfer.requested_at = self._out.now
         self._by_number[self._number] = transfer.partition
         fetch = Fetch(
             self._number,
             transfer.partition,
             self._placement.ring.digest,
             transfer.current_progress.after,
-            only_if_whole=self._choice.is_recheck(transfer),
+            only_if_complete=self._choice.is_recheck(transfer),
         )
         address = self._members.address(transfer.source)
         self._out.send(transfer.source, address, "stream", fetch)
@@ -389,7 +391,7 @@ class Transfers:
             self._release_source(transfer)
             self._set_waiting(transfer, page.refused)
             return  # The retry timer repeats the request.
-        if sender not in transfer.given or page.complete:
+        if sender not in transfer.incomplete_sources or page.complete:
             transfer.waiting_on = ""
             transfer.waited = 0
         old_progress = transfer.current_progress
@@ -439,12 +441,12 @@ class Transfers:
         number: int,
         new_progress: SourceProgress,
         last: bool,
-        refused: str,
+        error: str,
     ) -> None:
         if transfer.number != number or self._transfers.get(transfer.partition) is not transfer:
             return
         transfer.number = 0
-        if refused:
+        if error:
             self._release_source(transfer)
             self._set_waiting(transfer, "the disk to store the received data")
             return
@@ -456,11 +458,11 @@ class Transfers:
             if not self._throttle.wait_us(self._out.now):
                 self._request_page(transfer)
             else:
-                self.pump()  # The timer continues the transfer when the rate limit allows it.
+                self.run_pending()  # The timer continues the transfer when the rate limit allows it.
             return
         self._finish_source(transfer, new_progress)
         self._advance(transfer)
-        self.pump()
+        self.run_pending()
 
     def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
         source = transfer.source
@@ -468,10 +470,10 @@ class Transfers:
         elapsed = self._out.now - transfer.started
         self._release_source(transfer)
         del transfer.progress[source]
-        transfer.silent.discard(source)
+        transfer.unresponsive.discard(source)
         transfer.asked.add(source)
         if new_progress.incomplete:
-            transfer.given.add(source)
+            transfer.incomplete_sources.add(source)
         else:
             transfer.merged.add(source)
         if not sent_nothing:
@@ -484,9 +486,9 @@ class Transfers:
 
     def _report_progress(self, transfer: PartitionTransfer) -> None:
         now = self._out.now
-        if now - max(transfer.told, transfer.started) < self._config.transfer_told_us:
+        if now - max(transfer.reported_at, transfer.started) < self._config.transfer_told_us:
             return
-        transfer.told = now
+        transfer.reported_at = now
         progress = transfer.current_progress
         self._out.emit(
             TransferProgressed(
@@ -505,9 +507,9 @@ class Transfers:
         if transfer.only_drainers:
             return
         self._update_unproven(transfer)
-        self.filling.discard(transfer.partition)
+        self.receiving.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
-        self._out.emit(PartitionFilled(transfer.partition, len(self.filling)))
+        self._out.emit(PartitionFilled(transfer.partition, len(self.receiving)))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
     def _update_unproven(self, transfer: PartitionTransfer) -> None:
@@ -529,7 +531,7 @@ class Transfers:
             if transfer.source == name and transfer.number:
                 self._stall(transfer, f"the connection to {name} was lost")
                 transfer.retry_at = self._out.now + self._config.transfer_retry_us
-        self.pump()
+        self.run_pending()
 
 
 def _progress_name(partition: int) -> str:

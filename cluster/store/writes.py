@@ -53,7 +53,7 @@ class Writes:
         self._replica = replica
         self._operations = operations
 
-    def mints_here(self, op: Operation) -> bool:
+    def applies_locally(self, op: Operation) -> bool:
         """Return whether this node would apply a write itself, instead of forwarding the write to a
         replica.
         """
@@ -84,7 +84,7 @@ class Writes:
             detail = f"not written: only {reachable} of {needed} required replicas are reachable"
             self._operations.finish(op, Refusal(503, "no quorum", detail), "not written")
             return
-        refusal = self._mint(op, request, local_target)
+        refusal = self._apply_locally(op, request, local_target)
         if refusal is not None:
             self._operations.finish(op, refusal, "not written")
             return
@@ -98,10 +98,12 @@ class Writes:
                 if owner not in served:
                     self._send_to_fallback(op, owner, owner)
 
-    def _mint(self, op: Operation, request: WriteRequest, local_target: Target) -> Refusal | None:
+    def _apply_locally(
+        self, op: Operation, request: WriteRequest, local_target: Target
+    ) -> Refusal | None:
         op.pending[local_target.node] = local_target.hint_for
         op.asked.add(local_target.node)
-        versions = self._replica.mint(
+        versions = self._replica.apply_client_write(
             op.partition,
             request,
             local_target.hint_for,
@@ -128,13 +130,13 @@ class Writes:
         op.asked.add(node)
         op.pending = {node: NOBODY}
         if op.forwarded_to:
-            request = self._identified(op, request, repeat=True)
+            request = self._with_write_id(op, request, repeat=True)
         else:
             op.forwarded_to, op.first_forwarded_to = True, node
-            request = self._identified(op, request, repeat=False)
+            request = self._with_write_id(op, request, repeat=False)
         self._operations.send(op, node, Forward(op.number, request))
 
-    def _identified(self, op: Operation, request: WriteRequest, *, repeat: bool) -> WriteRequest:
+    def _with_write_id(self, op: Operation, request: WriteRequest, *, repeat: bool) -> WriteRequest:
         """Return a write to forward, with the client's identity for it or with a new identity."""
         if isinstance(request, UpdateRequest):
             return request  # An update is forwarded only once.
@@ -146,7 +148,7 @@ class Writes:
 
     # --- handling responses -------------------------------------------------------------------
 
-    def on_replica_response(self, number: int, node: NodeId, refused: str, fence: int = 0) -> None:
+    def on_replica_response(self, number: int, node: NodeId, error: str, fence: int = 0) -> None:
         """Handle a replica's response to a write. `fence` is the number of the fencing token that
         blocked the write, or 0.
         """
@@ -154,16 +156,16 @@ class Writes:
         if op is None or node not in op.pending:
             return
         hint_for = op.pending.pop(node)
-        if refused and (fence := read_fence(fence, refused)):
+        if error and (fence := read_fence(fence, error)):
             # A fenced write must not go to a fallback node. Other replicas might already have
             # stored it, so the outcome is unknown.
             if not op.answered:
-                self._operations.finish(op, Refusal(409, FENCED, refused, fence), "failed")
+                self._operations.finish(op, Refusal(409, FENCED, error, fence), "failed")
             elif not op.pending:
                 self._operations.close(op)
             return
-        if refused:
-            op.trouble = refused
+        if error:
+            op.last_error = error
             self._send_to_fallback(op, node, hint_for or node)
         else:
             op.done.append(node)
@@ -196,14 +198,14 @@ class Writes:
         if response.outcome == "ok" and sender == op.first_forwarded_to and len(op.asked) > 1:
             # The second attempt might be delayed, so the first attempt's receipt has to last.
             assert isinstance(op.request, WriteRequest)
-            repeat = self._identified(op, op.request, repeat=True)
+            repeat = self._with_write_id(op, op.request, repeat=True)
             self._operations.send(op, sender, Forward(op.number, repeat))
         op.done = list(response.replicas)
         op.primaries = response.primaries
         outcome: Outcome = "ok" if response.outcome == "ok" else "maybe written"
         self._operations.finish(op, response, outcome)
 
-    def replace(self, op: Operation, request: WriteRequest, silent: NodeId) -> None:
+    def replace(self, op: Operation, request: WriteRequest, unresponsive_node: NodeId) -> None:
         """Continue a write without an unresponsive node. A late response from that node still
         counts.
 
@@ -214,8 +216,10 @@ class Writes:
         if op.forwarded_to:
             if not isinstance(request, UpdateRequest):
                 self._forward(op, request)
-        elif silent in op.pending:
-            self._send_to_fallback(op, silent, op.pending[silent] or silent)
+        elif unresponsive_node in op.pending:
+            self._send_to_fallback(
+                op, unresponsive_node, op.pending[unresponsive_node] or unresponsive_node
+            )
 
     def _send_to_fallback(
         self, op: Operation, unresponsive_node: NodeId, hint_target: NodeId
@@ -224,9 +228,9 @@ class Writes:
         node stores a hint, so that it can deliver the write later. Each replica is replaced at most
         once.
         """
-        if unresponsive_node in op.covered:
+        if unresponsive_node in op.replaced:
             return
-        op.covered.add(unresponsive_node)
+        op.replaced.add(unresponsive_node)
         for node in self._placement.fallbacks(op.partition):
             if node not in op.asked and node != self._out.name:
                 self._send(op, Target(node, hint_target))
@@ -243,7 +247,7 @@ class Writes:
             self._operations.close(op)
             return
         detail = (
-            op.trouble
+            op.last_error
             or f"only {len(op.done)} of {max(op.w, 1)} required replicas acknowledged the write in "
             "time"
         )

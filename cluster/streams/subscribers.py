@@ -97,7 +97,7 @@ class BroadcastTracing:
                     hops=item.hops,
                     subscribers=subscribers,
                     took_us=max(0, out.now - item.traced_at),
-                    mended=repaired,
+                    recovered=repaired,
                 )
             )
 

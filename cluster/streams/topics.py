@@ -399,7 +399,7 @@ class Topics:
         """
         received = [replace(item, hops=min(HOPS_MAX, item.hops + 1)) for item in body.items]
         new_items = [
-            item for item in received if self._accept_item(item, sender, repaired=body.mended)
+            item for item in received if self._accept_item(item, sender, repaired=body.recovered)
         ]
         for head in body.gone:
             missed = self.ledger.give_up(head)
@@ -523,6 +523,6 @@ class Topics:
             size += len(item.payload) + ITEM_BYTES
         gone = self.ledger.evicted_positions(body.heads)
         if items or gone:
-            self._send(sender, BroadcastItems(tuple(items), gone, more, mended=True))
+            self._send(sender, BroadcastItems(tuple(items), gone, more, recovered=True))
         if not body.answer and self.ledger.lacks(body.heads):
             self._send_digest(sender, is_reply=True)

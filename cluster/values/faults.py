@@ -54,10 +54,10 @@ class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --he
     by: tuple[FaultInjector, ...]
     order: FaultOrder | None = None
     """The command that injects the fault, if it differs from `kind`."""
-    doing: str = ""
+    progress_text: str = ""
     """Template for the dashboard's progress message, such as "killing {}"."""
     ended: str = "healed"
-    silencing: bool = False
+    makes_unresponsive: bool = False
     """Whether the fault can make a node unresponsive."""
     destructive: bool = False
     """Whether the fault destroys acknowledged data on a disk. The inverse doesn't restore the data.
@@ -67,47 +67,47 @@ class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --he
     @property
     def on_links(self) -> bool:
         """Whether the fault affects a node's network traffic and is removed by `heal`."""
-        return self.silencing and self.inverse == "heal"
+        return self.makes_unresponsive and self.inverse == "heal"
 
 
 # fmt: off
 _ROWS: Final = (
     Fault("kill", "node", "start", "killed", "kill a process immediately (SIGKILL)",
-          ("lab", "simulator", "dashboard", "deck"), ended="started again", silencing=True, doing="killing {}"),
+          ("lab", "simulator", "dashboard", "deck"), ended="started again", makes_unresponsive=True, progress_text="killing {}"),
     Fault("start", "node", "kill", "started", "restart a stopped node with its existing data",
-          ("lab", "simulator", "dashboard", "deck"), ended="stopped", doing="starting {}"),
+          ("lab", "simulator", "dashboard", "deck"), ended="stopped", progress_text="starting {}"),
     Fault("pause", "node", "resume", "paused", "suspend a process (SIGSTOP)",
-          ("lab", "simulator", "dashboard", "deck"), ended="resumed", silencing=True, doing="pausing {}"),
+          ("lab", "simulator", "dashboard", "deck"), ended="resumed", makes_unresponsive=True, progress_text="pausing {}"),
     Fault("resume", "node", "pause", "resumed", "resume a paused process (SIGCONT)",
-          ("lab", "simulator", "deck"), doing="resuming {}"),
+          ("lab", "simulator", "deck"), progress_text="resuming {}"),
     Fault("cut", "pair", "heal", "cut off", "cut the link between two nodes",
-          ("lab", "node", "simulator", "dashboard", "shell", "deck"), silencing=True, doing="cutting the link between {}"),
+          ("lab", "node", "simulator", "dashboard", "shell", "deck"), makes_unresponsive=True, progress_text="cutting the link between {}"),
     Fault("isolate", "node", "heal", "cut off", "cut every link of one node",
-          ("lab", "simulator", "dashboard", "deck"), silencing=True, doing="cutting the links of {}"),
+          ("lab", "simulator", "dashboard", "deck"), makes_unresponsive=True, progress_text="cutting the links of {}"),
     Fault("partition", "side", "heal", "split off", "partition these nodes from the other nodes",
-          ("lab", "simulator", "dashboard", "shell", "deck"), silencing=True, doing="cutting {} off"),
+          ("lab", "simulator", "dashboard", "shell", "deck"), makes_unresponsive=True, progress_text="cutting {} off"),
     Fault("heal", "nothing", "cut", "healed", "restore every link",
-          ("lab", "node", "simulator", "dashboard", "shell", "deck"), doing="restoring the links"),
+          ("lab", "node", "simulator", "dashboard", "shell", "deck"), progress_text="restoring the links"),
     Fault("loss", "share", "heal", "loses packets",
           "drop a percentage of packets, such as 20%; undo with `lose nothing`",
-          ("lab", "node", "simulator", "dashboard", "shell", "deck"), "lose", silencing=True,
-          doing="losing {} % of all packets"),
+          ("lab", "node", "simulator", "dashboard", "shell", "deck"), "lose", makes_unresponsive=True,
+          progress_text="losing {} % of all packets"),
     Fault("delay", "node and time", "heal", "slowed down",
           "delay a node's packets, such as by 2s; undo with `slow n1 nothing`",
-          ("lab", "node", "simulator", "dashboard", "shell", "deck"), "slow", silencing=True,
-          doing="slowing {} down"),
+          ("lab", "node", "simulator", "dashboard", "shell", "deck"), "slow", makes_unresponsive=True,
+          progress_text="slowing {} down"),
     Fault("wipe", "node", "start", "lost its disk", "kill a process and erase its data",
-          ("lab", "simulator", "deck"), silencing=True, destructive=True),
+          ("lab", "simulator", "deck"), makes_unresponsive=True, destructive=True),
     Fault("join", "nothing", "leave", "joins", "start one more node",
-          ("lab", "simulator", "dashboard", "deck"), "add", doing="adding a node"),
+          ("lab", "simulator", "dashboard", "deck"), "add", progress_text="adding a node"),
     Fault("drain", "node", "undrain", "is being drained",
           "move a node's data away and keep it running", ("lab", "simulator", "deck")),
     Fault("undrain", "node", "drain", "owns partitions again", "let a drained node own keys again",
           ("lab",)),
     Fault("leave", "node", "join", "leaves", "move a node's data away and stop it",
-          ("lab", "simulator", "deck"), silencing=True),
+          ("lab", "simulator", "deck"), makes_unresponsive=True),
     Fault("forget", "node", "start", "was forgotten", "kill a process and remove it from the cluster permanently",
-          ("simulator",), silencing=True, destructive=True),
+          ("simulator",), makes_unresponsive=True, destructive=True),
     Fault("rot", "node", "heal", "has a corrupt disk", "corrupt some records on a disk",
           ("simulator",), destructive=True),
     Fault("slow disk", "node", "heal", "has a slow disk", "make each fsync take longer",
@@ -116,24 +116,24 @@ _ROWS: Final = (
     Fault("skew", "node", "heal", "has a wrong clock", "offset a clock and let it drift",
           ("simulator",)),
     Fault("late start", "node", "start", "has not started", "delay the first start of a founder",
-          ("simulator",), ended="started", silencing=True),
+          ("simulator",), ended="started", makes_unresponsive=True),
     Fault("restore", "node", "start", "was restored from a backup",
           "replace a disk with an older copy, and start the node with --restored",
-          ("simulator",), silencing=True, destructive=True),
+          ("simulator",), makes_unresponsive=True, destructive=True),
     Fault("rollback", "node", "start", "was rolled back",
           "replace a disk with an older copy, and start the node without --restored",
-          ("simulator",), silencing=True, destructive=True),
+          ("simulator",), makes_unresponsive=True, destructive=True),
     Fault("misconfigure", "node", "start", "has other founders", "restart a node with a different --founders list",
-          ("simulator",), silencing=True),
+          ("simulator",), makes_unresponsive=True),
 )
 # fmt: on
 FAULTS: Final[dict[str, Fault]] = {fault.kind: fault for fault in _ROWS}
 BY_ORDER: Final[dict[str, Fault]] = {fault.order or fault.kind: fault for fault in _ROWS}
 
 
-def supported_faults(doer: FaultInjector) -> tuple[Fault, ...]:
+def supported_faults(injector: FaultInjector) -> tuple[Fault, ...]:
     """Return the faults that a component can inject, in the order in which help lists them."""
-    return tuple(fault for fault in _ROWS if doer in fault.by)
+    return tuple(fault for fault in _ROWS if injector in fault.by)
 
 
 # --- parsing of fault amounts ------------------------------------------------------------------------
@@ -142,12 +142,12 @@ _DELAY_PATTERN: Final = re.compile(r"([0-9]{1,5}(?:\.[0-9]{1,3})?)(ms|s)")
 NOTHING: Final = "nothing"
 
 
-def parse_loss_percent(share: str) -> int:
+def parse_loss_percent(text: str) -> int:
     """Parse a packet loss such as `20%`. Return 0 for `nothing`, and -1 if the text is invalid."""
-    if share == NOTHING:
+    if text == NOTHING:
         return 0
-    digits = share.removesuffix("%")
-    is_valid = share.endswith("%") and digits.isascii() and digits.isdigit() and len(digits) <= 2
+    digits = text.removesuffix("%")
+    is_valid = text.endswith("%") and digits.isascii() and digits.isdigit() and len(digits) <= 2
     return int(digits) if is_valid and 1 <= int(digits) <= LOST_PERCENT_MAX else -1
 
 

@@ -12,6 +12,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import Annotated, Final, NewType
 
+import msgspec
 from msgspec import Meta, Struct
 
 NodeId = NewType("NodeId", str)
@@ -91,7 +92,7 @@ class Claim(Struct, frozen=True, array_like=True):
     incarnation: Count
     state: MemberState
     gossip: WireAddress
-    window: WireAddress
+    http_address: WireAddress = msgspec.field(name="window")
     """Address of the member's HTTP API."""
     accuser: NameOrNobody = NOBODY
     draining: bool = False

@@ -130,13 +130,13 @@ def highest_token(versions: Versions) -> Token:
     return max((c.token for c in checkpoints if c is not None), default=NO_TOKEN)
 
 
-def fence_text(above: Token, where: str) -> str:
+def fence_text(higher_token: Token, node: str) -> str:
     """Return the error message for a write that was rejected because a higher fencing token exists.
 
     Nodes of release 0.1 parse the token out of this sentence, so its wording is part of the
     protocol.
     """
-    return f"{FENCED} by token {above.number} of {above.node or 'nobody'}, known to {where}"  # verbatim
+    return f"{FENCED} by token {higher_token.number} of {higher_token.node or 'nobody'}, known to {node}"  # verbatim
 
 
 def fence_number(text: str) -> int:
@@ -157,21 +157,21 @@ def read_fence(fence: int, text: str) -> int:
     return fence or fence_number(text)
 
 
-def fencing_token(held: Versions, coming: Versions) -> Token:
+def fencing_token(stored: Versions, incoming: Versions) -> Token:
     """Check whether a write to a room's record comes from an outdated owner. Return the stored
     fencing token that blocks the write, or `NO_TOKEN` if the write is allowed.
 
-    `held` contains the stored versions, and `coming` contains the incoming versions. A stored token
+    `stored` contains the stored versions, and `incoming` contains the incoming versions. A stored token
     blocks the write if the writer hasn't seen it and it is higher than the incoming token.
 
     The storage layer must make this check, because a paused process can't detect that another
     process has taken over its room.
     """
-    unseen = tuple(s for s in held.siblings if coming.context.get(s.actor, 0) < s.counter)
+    unseen = tuple(s for s in stored.siblings if incoming.context.get(s.actor, 0) < s.counter)
     if not unseen:
         return NO_TOKEN
     unseen_token = highest_token(Versions({}, unseen))
-    return unseen_token if unseen_token > highest_token(coming) else NO_TOKEN
+    return unseen_token if unseen_token > highest_token(incoming) else NO_TOKEN
 
 
 class CallbackContext(Struct, frozen=True):

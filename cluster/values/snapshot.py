@@ -18,7 +18,7 @@ class KnownMember(Struct, frozen=True, array_like=True):
     claim: Claim
     since: int
     """Time at which the member entered its current state."""
-    heard: int
+    last_contact: int = msgspec.field(name="heard")
     """Time of the last packet received directly from the member, or 0 if there was none."""
 
 
@@ -262,7 +262,7 @@ class ProcessRow(Struct, frozen=True, array_like=True, gc=False):
     """The process ID, such as `<0.120.0>`."""
     name: str
     """The registered name, or an empty string if the process has none."""
-    begun: str
+    initial_call: str = msgspec.field(name="begun")
     """The function with which the process was started."""
     now: str
     """The function that the process is currently executing."""
@@ -272,13 +272,13 @@ class ProcessRow(Struct, frozen=True, array_like=True, gc=False):
     """Memory used by the process, in bytes."""
     reductions: int
     """Reductions per second. A reduction is Erlang's unit of work, roughly one function call."""
-    grows: bool = False
+    queue_not_shrinking: bool = msgspec.field(name="grows", default=False)
     """Whether the mailbox has failed to shrink."""
-    longer: bool = False
+    queue_grew: bool = msgspec.field(name="longer", default=False)
     """Whether the mailbox grew during the observation."""
-    takes_none: bool = False
+    consumed_nothing: bool = msgspec.field(name="takes_none", default=False)
     """Whether the process consumed no messages during the observation."""
-    taken: float = -1.0
+    consumed_per_s: float = msgspec.field(name="taken", default=-1.0)
     """Approximate number of messages consumed per second, or a negative value if unknown."""
 
 

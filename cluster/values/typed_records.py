@@ -150,33 +150,33 @@ def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
 
 
 def update_versions(
-    held: Versions, actor: str, update: Update, at: int, limits: DataConfig
+    stored: Versions, actor: str, update: Update, at: int, limits: DataConfig
 ) -> Versions | UpdateRejection:
     """Apply a CRDT update to a key's stored versions, and return the new versions. `actor` is the
     ID of the writer. If the update can't be applied, return an `UpdateRejection`.
     """
     update_type = TYPE_OF[type(update)]
-    old_state = state_of(held) if has_value(held) else TYPES[update_type].empty
+    old_state = state_of(stored) if has_value(stored) else TYPES[update_type].empty
     if old_state is None or type_name(old_state) != update_type:
         current_content = "conflicting values" if old_state is None else f"a {type_name(old_state)}"
-        if old_state is None and len(held.siblings) == 1:
+        if old_state is None and len(stored.siblings) == 1:
             current_content = "a plain value"
         return UpdateRejection(
             f"the key contains {current_content}, not a {update_type}; overwrite it with a put that has "
             "the context of a read, or use another key",
-            "type-conflict" if old_state is None and len(held.siblings) > 1 else "wrong-type",
+            "type-conflict" if old_state is None and len(stored.siblings) > 1 else "wrong-type",
         )
     field_error = _check_field_type(old_state, update)
     if field_error:
         return UpdateRejection(field_error, "wrong-field-type")
-    next_counter = held.context.get(actor, 0) + 1
+    next_counter = stored.context.get(actor, 0) + 1
     new_state = apply(
-        _with_seen(old_state, SeenDots(held.context)), update, (actor, next_counter), at
+        _with_seen(old_state, SeenDots(stored.context)), update, (actor, next_counter), at
     )
-    if held.receipts and isinstance(update, SetAdd):
+    if stored.receipts and isinstance(update, SetAdd):
         assert isinstance(old_state, AddWinsSet)
         assert isinstance(new_state, AddWinsSet)
-        new_state = _keep_receipted(old_state, new_state, update, held.receipts)
+        new_state = _keep_receipted(old_state, new_state, update, stored.receipts)
     blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
@@ -186,7 +186,7 @@ def update_versions(
             )
         if excess := new_state.excess(limits):
             return UpdateRejection(excess, "limit-exceeded")
-    return put(held, held.context, actor, blob, PREFIX + update_type, at)
+    return put(stored, stored.context, actor, blob, PREFIX + update_type, at)
 
 
 def _with_seen(state: State, additional_dots: SeenDots) -> State:

@@ -183,7 +183,7 @@ def same_versions(a: Versions, b: Versions) -> bool:
 
 
 def put(
-    held: Versions,
+    stored: Versions,
     context: Context,
     actor: str,
     value: bytes | None,
@@ -195,17 +195,17 @@ def put(
     The write supersedes the siblings that the context covers, and keeps the other siblings. Actors
     and counters in `context` that this replica has never seen are preserved.
     """
-    counter = max(held.context.get(actor, 0), context.get(actor, 0)) + 1
-    kept = [s for s in held.siblings if not _covers(context, s)]
+    counter = max(stored.context.get(actor, 0), context.get(actor, 0)) + 1
+    kept = [s for s in stored.siblings if not _covers(context, s)]
     kept.append(Sibling(actor, counter, value, content_type, written_at))
     if len(kept) > 1:
         kept.sort(key=lambda s: (s.actor, s.counter))
-    joined = join_contexts(held.context, context)
+    joined = join_contexts(stored.context, context)
     joined[actor] = counter
-    if len(kept) == 1 or not held.receipts:
-        return Versions(joined, tuple(kept), held.receipts)
-    deleted = _deleted_typed(held, Versions(context, ()), held.receipts)
-    return _drop_repeats(Versions(joined, tuple(kept)), held.receipts, deleted)
+    if len(kept) == 1 or not stored.receipts:
+        return Versions(joined, tuple(kept), stored.receipts)
+    deleted = _deleted_typed(stored, Versions(context, ()), stored.receipts)
+    return _drop_repeats(Versions(joined, tuple(kept)), stored.receipts, deleted)
 
 
 def live_siblings(versions: Versions) -> tuple[Sibling, ...]:
@@ -243,29 +243,29 @@ def size(versions: Versions) -> int:
 class Record(Struct, frozen=True, array_like=True, gc=False):
     """The data that a replica stores for one key.
 
-    `mine` is the actor ID that this replica uses for its writes to the record, and is empty until
+    `local_actor` is the actor ID that this replica uses for its writes to the record, and is empty until
     the first such write. The ID contains the node's epoch, so it is valid only until the node
     restarts.
     """
 
     versions: Versions
-    mine: str = ""
+    local_actor: str = msgspec.field(name="mine", default="")
 
 
-def minting_actor(
-    held: Record | None, node: str, epoch: int, serial: int, distrusted: int = 0
+def actor_for_write(
+    stored: Record | None, node: str, epoch: int, serial: int, retired_serial: int = 0
 ) -> str:
     """Return the writer ID (the actor in the version vector) for a new write to a record.
 
     The record's existing ID is reused only if the node created it since its last start. `serial`
-    must be unique since that start. IDs with a serial up to `distrusted` aren't reused, because a
+    must be unique since that start. IDs with a serial up to `retired_serial` aren't reused, because a
     failed disk write might have rolled the record back to before a version that other replicas
     already have.
     """
     prefix = f"{node}.{epoch:x}."
-    own_actor = held.mine if held is not None else ""
+    own_actor = stored.local_actor if stored is not None else ""
     if own_actor.startswith(prefix) and (
-        not distrusted or int(own_actor[len(prefix) :], 16) > distrusted
+        not retired_serial or int(own_actor[len(prefix) :], 16) > retired_serial
     ):
         return own_actor
     return f"{prefix}{serial:x}"
@@ -296,11 +296,11 @@ def position(key: bytes) -> bytes:
     return blake2b(key, digest_size=POSITION_BYTES).digest()
 
 
-def leaf_of(place: bytes, leaves: int) -> int:
+def leaf_of(key_position: bytes, leaves: int) -> int:
     """Return the index of the hash tree leaf that contains a key's position. `leaves` is the number
     of leaves, which is a power of two.
     """
-    return int.from_bytes(place[:2], "big") * leaves >> 16
+    return int.from_bytes(key_position[:2], "big") * leaves >> 16
 
 
 def leaf_range(leaf: int, leaves: int) -> tuple[bytes, bytes]:
@@ -321,7 +321,7 @@ def fingerprint(key: bytes, versions: Versions) -> int:
     """Return a 64-bit hash of a key and its versions, for comparing replicas.
 
     The hash covers the context, dots and values, which must be equal on all replicas. It excludes
-    `Record.mine`, which legitimately differs, and the receipts, which earlier releases don't store.
+    `Record.local_actor`, which legitimately differs, and the receipts, which earlier releases don't store.
     """
     encoded = _encode((key, (versions.context, versions.siblings)))
     return int.from_bytes(blake2b(encoded, digest_size=8).digest(), "big")

@@ -278,7 +278,7 @@ def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
         return False
     steps = next((cue.steps for cue in slide.cues if cue.alias == claim.alias), ())
     first = next((step for step in steps if isinstance(step, Act)), None)
-    return first is not None and first.verb in FAULTS and FAULTS[first.verb].silencing
+    return first is not None and first.verb in FAULTS and FAULTS[first.verb].makes_unresponsive
 
 
 def _check_trigger_nodes(

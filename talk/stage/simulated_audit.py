@@ -40,7 +40,7 @@ class AuditedWorld(WatchedWorld):
         hosts = (self.world.host(name) for name in self.faults.expected)
         nodes = [host.node for host in hosts if host.node is not None]
         return len(nodes) >= self.world.config.data.read_quorum and all(
-            not node.transfers.filling
+            not node.transfers.receiving
             and all(hints.target == faults[0].subject for hints in node.hints.depths())
             for node in nodes
         )

@@ -64,7 +64,7 @@ def test_all_timestamps_of_a_fact_are_shifted_except_unset_ones() -> None:
 
 def test_every_fact_type_with_a_timestamp_is_shifted() -> None:
     """The test finds the timestamp fields of each fact type by their names."""
-    moments = ("at", "since", "heard", "deadline", "started_at", "oldest_at")
+    moments = ("at", "since", "last_contact", "deadline", "started_at", "oldest_at")
     for payload in EVERY:
         named = {f.name for f in inspected(payload) if f.name in moments}
         (fact,) = to_local_time([Fact(N1, 1, 1, START, START, payload)], DAY)

@@ -11,7 +11,8 @@ import pytest
 from cluster.api import routes_admin as facts_module
 from cluster.api.http import HttpRequest
 from cluster.api.http_client import HttpApiClient, HttpApiError
-from cluster.facts import Fact, FactsLost
+from cluster.api.routes_admin import with_field_names
+from cluster.facts import Fact, FactsLost, TreeRebuilt
 from tests.api.fake_node import EPOCH, FakeNode, exchange, http, parse, window
 
 DECODE = msgspec.msgpack.Decoder(list[Fact]).decode
@@ -194,6 +195,10 @@ async def test_observer_limit_holds_for_concurrent_connections(
     assert [feed.done() for feed in feeding] == [False, False, True]
     for feed in feeding:
         feed.cancel()
+
+
+def test_json_uses_the_stored_names_of_renamed_fields() -> None:
+    assert with_field_names(TreeRebuilt(1, 2, corrected_leaves=3))["mended"] == 3
 
 
 async def test_snapshot_is_served_as_json_and_msgpack() -> None:

@@ -81,7 +81,11 @@ async def test_node_that_receives_partitions_is_alive_but_not_ready() -> None:
     state = world.call("n1", SnapshotQuery())
     assert isinstance(state, Fact)
     assert isinstance(state.payload, SnapshotTaken)
-    for change, ready in (({}, True), ({"filling": (3, 4)}, False), ({"trouble": "full"}, False)):
+    for change, ready in (
+        ({}, True),
+        ({"receiving": (3, 4)}, False),
+        ({"disk_error": "full"}, False),
+    ):
         node = FakeNode()
         said = replace(state, payload=replace(state.payload, **change))
         node.answer = lambda _, said=said: said

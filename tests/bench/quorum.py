@@ -86,7 +86,7 @@ async def settled(nodes: list[Running]) -> SnapshotTaken:
             async with HttpApiClient(node.window) as window:
                 seen.append((await window.snapshot())[1])
         rings = {snapshot.ring.digest for snapshot in seen}
-        whole = all(len(s.ring.members) == NODES and not s.filling for s in seen)
+        whole = all(len(s.ring.members) == NODES and not s.receiving for s in seen)
         if whole and len(rings) == 1:
             return seen[0]
         await asyncio.sleep(0.1)

@@ -83,4 +83,4 @@ class SupervisedCluster(Clients, ABC):
             snapshots = [(await client.snapshot())[1] for client in self.clients]
         except HttpApiError:
             return False
-        return not any(each.filling or any(d.count for d in each.hints) for each in snapshots)
+        return not any(each.receiving or any(d.count for d in each.hints) for each in snapshots)

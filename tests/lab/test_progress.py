@@ -24,7 +24,7 @@ SECONDS = 100
 
 def transfer(keys: int) -> dict[str, Any]:
     row = TransferRow(0, "running", N2, (), 1, keys, keys, 0, None, "")
-    return {"filling": (0,), "transfers": (row,)}
+    return {"receiving": (0,), "transfers": (row,)}
 
 
 def hints(pending: int) -> dict[str, Any]:
@@ -35,7 +35,9 @@ def hints(pending: int) -> dict[str, Any]:
     ("state_at", "ready"),
     [
         pytest.param(transfer, True, id="one large partition"),
-        pytest.param(lambda s: {"filling": tuple(range(SECONDS - s))}, True, id="many partitions"),
+        pytest.param(
+            lambda s: {"receiving": tuple(range(SECONDS - s))}, True, id="many partitions"
+        ),
         pytest.param(lambda s: hints(SECONDS - s), True, id="hints are delivered"),
         pytest.param(lambda s: transfer(min(s, 30)), False, id="transfer stalls"),
         pytest.param(lambda s: {**hints(s + 1), "keys": s}, False, id="hints accumulate"),

@@ -46,7 +46,7 @@ def test_node_halts_on_an_implausible_later_epoch_of_its_name_only_if_repeated()
     ended = [e for e in one.hear(packet("n2", Gossip(), later)) if isinstance(e, Halt)]
     assert ended[0].failed
     assert ended[0].kind == "name-taken"
-    assert ended[0].outlived_by == AHEAD
+    assert ended[0].newer_epoch == AHEAD
 
 
 def test_resumed_node_does_not_evict_a_member_based_on_stale_state() -> None:

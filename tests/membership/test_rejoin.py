@@ -216,7 +216,7 @@ def test_former_addresses_of_a_hostname_are_not_retried() -> None:
 
 def test_changed_address_is_gossiped_and_accepted() -> None:
     one, moved = Lone("n2"), Address("10.9.9.9:7000")
-    one.node.handle(NamesChanged((), moved, one.belief("n1").window), one.now)
+    one.node.handle(NamesChanged((), moved, one.belief("n1").http_address), one.now)
     told = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.claims]
     assert [c.gossip for c in told if c.name == "n1"] == [moved]
     one.hear(packet("n2", Gossip(), replace(claim("n2", incarnation=1), gossip=moved)))
@@ -225,4 +225,4 @@ def test_changed_address_is_gossiped_and_accepted() -> None:
 
 def own_addresses(one: Lone) -> tuple[Address, Address]:
     own = one.belief("n1")
-    return own.gossip, own.window
+    return own.gossip, own.http_address

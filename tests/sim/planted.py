@@ -45,7 +45,7 @@ def new_owner_readable_at_once() -> Generator[None]:
 
     def hasty(self: Transfers, **how: Any) -> None:
         honest(self, **how)
-        self.filling.clear()
+        self.receiving.clear()
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Transfers, "refresh", hasty)
@@ -77,7 +77,7 @@ def version_actor_reused_after_a_wipe() -> Generator[None]:
         return f"{node}.0.0"
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(replica, "minting_actor", forgetful)
+        patch.setattr(replica, "actor_for_write", forgetful)
         yield
 
 

@@ -62,7 +62,7 @@ def ignore_restored_flag(patch: pytest.MonkeyPatch) -> None:
 
 
 def read_only_a_majority(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Election, "is_doubtful", False)
+    patch.setattr(Election, "relies_on_unverified_voter", False)
 
 
 def ignore_commit_counts(patch: pytest.MonkeyPatch) -> None:

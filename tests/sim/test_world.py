@@ -40,7 +40,7 @@ def agreed(world: World) -> bool:
         len({node.members.digest() for node in nodes}) == 1
         and len({node.placement.ring.digest for node in nodes}) == 1
         and len(nodes[0].placement.ring.members) == len(world.hosts)
-        and not any(node.transfers.filling for node in nodes)
+        and not any(node.transfers.receiving for node in nodes)
     )
 
 

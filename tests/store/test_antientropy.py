@@ -120,7 +120,7 @@ def test_incrementally_updated_tree_equals_a_rebuilt_tree(seed: int) -> None:
     world.run(5)
     rebuilt = world.told(TreeRebuilt)
     assert len(rebuilt) >= 5
-    assert all(r.mended == 0 for r in rebuilt)
+    assert all(r.corrected_leaves == 0 for r in rebuilt)
     tree = world.node("n1").trees
     roots = [tree.root(p) for p in range(64)]
     world.kill("n1")
@@ -200,7 +200,7 @@ def test_node_that_silently_lost_its_records_is_repaired(world: World) -> None:
     world.kill("n2")
     world.hosts[NodeId("n2")].disk.durable.records.clear()
     world.start("n2")
-    assert not world.node("n2").transfers.filling
+    assert not world.node("n2").transfers.receiving
     world.until(lambda: equal(world, 300), 10, "equal copies")
     world.until(lambda: clean(world), 2 * PERIOD, "clean trees")
 
@@ -265,7 +265,7 @@ def test_partition_in_transfer_does_not_count_as_equal(world: World) -> None:
     world.until(lambda: clean(world), 3 * PERIOD)
     node = world.node("n3")
     partition = next(p for p in node.placement.owned())
-    node.transfers.filling.add(partition)
+    node.transfers.receiving.add(partition)
     world.run(2 * PERIOD)
     peers = [o for o in node.placement.ring.owners[partition] if o != "n3"]
     for like in node.antientropy.comparisons():

@@ -20,7 +20,7 @@ def agreed(world: World) -> bool:
     return (
         len({node.placement.ring.digest for node in nodes}) == 1
         and len(nodes[0].placement.ring.members) == len(world.hosts)
-        and not any(node.transfers.filling for node in nodes)
+        and not any(node.transfers.receiving for node in nodes)
     )
 
 
@@ -54,7 +54,7 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
         assert disk.record(partition, key) is not None
     world.run(world.now + SECOND)
     pulses = [f.payload for f in facts if isinstance(f.payload, PulseReported) and f.node == "n2"]
-    assert pulses[-1].rotted == 10
+    assert pulses[-1].corrupt_entries == 10
 
 
 def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> None:
@@ -86,7 +86,7 @@ def test_node_with_corrupt_metadata_restarts_and_refills_every_partition() -> No
     world.kill("n1")
     world.hosts[NodeId("n1")].disk.durable.metas["memory"] = b"\xc1 nonsense"
     world.start("n1")  # without seeds, so only the corrupt metadata lists the peers
-    assert len(world.node("n1").transfers.filling) == 64
+    assert len(world.node("n1").transfers.receiving) == 64
     assert RecordCorrupted("memory", -1, 1) in world.told(RecordCorrupted, by="n1")
     world.until(world.agreed, 30, "the others to find it again")
     for i in range(KEYS):

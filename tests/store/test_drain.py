@@ -34,7 +34,7 @@ def gone(world: World, name: str) -> bool:
 
 
 def ends(world: World, name: str) -> list[str]:
-    return [end.how for end in world.told(DrainEnded, by=name)]
+    return [end.outcome for end in world.told(DrainEnded, by=name)]
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def test_leaving_node_exits_only_after_its_data_is_readable_elsewhere(world: Wor
 
     def unfilled_while_present() -> bool:
         if world.sees("n1", "n3") is MemberState.LEFT:
-            left.append(sum(len(n.transfers.filling) for n in world.live() if n.name != "n3"))
+            left.append(sum(len(n.transfers.receiving) for n in world.live() if n.name != "n3"))
         return request in world.replies
 
     world.until(unfilled_while_present, 5, "n3 to leave")
@@ -241,7 +241,7 @@ def test_node_with_an_empty_disk_is_not_ready_until_transfers_finish(world: Worl
 
     world.until(ready, 5, "n3 to be ready")
     assert world.node("n3").placement.owned()
-    assert not world.node("n3").transfers.filling
+    assert not world.node("n3").transfers.receiving
 
 
 def test_two_leaves_and_a_join_can_overlap(world: World) -> None:
@@ -259,7 +259,7 @@ def test_drain_reports_the_cancelled_transfer_that_blocks_it() -> None:
     world.call("n3", DrainCommand(on=True))
     world.until(lambda: any(running(world, n) for n in ("n1", "n2", "n4")), 5)
     name = next(n for n in ("n1", "n2", "n4") if running(world, n))
-    partition = next(iter(sorted(world.node(name).transfers.filling)))
+    partition = next(iter(sorted(world.node(name).transfers.receiving)))
     assert world.call(name, TransferCommand(partition, "cancel")) is None
     world.run(20)
     row = world.node("n3").drain.progress()

@@ -257,7 +257,7 @@ def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: Worl
         ),
         5,
     )
-    assert newcomer.transfers.filling
+    assert newcomer.transfers.receiving
     world.until(world.agreed, 10, "the newcomer to be filled")
     for partition in newcomer.placement.owned():
         sources = {
@@ -285,7 +285,7 @@ def test_blocked_transfer_reports_what_it_waits_for() -> None:
     world.run(3)
     waits = {w.waiting_on for w in world.told(TransferWaited, by="n4")}
     assert any(extract_data(why) in (["n2"], ["n3"]) for why in waits)
-    assert world.node("n4").transfers.filling
+    assert world.node("n4").transfers.receiving
 
 
 def test_three_survivors_of_five_finish_all_transfers_and_stop_fetching(world: World) -> None:
@@ -314,8 +314,8 @@ def test_blocked_transfer_sends_few_requests(world: World) -> None:
     before = len(world.sent)
     world.run(3)
     fetches = [p for _, _, p in world.sent[before:] if type(p.body).__name__ == "Fetch"]
-    assert world.node("n6").transfers.filling
-    assert len(fetches) <= 6 * sum(len(n.transfers.filling) for n in world.live())
+    assert world.node("n6").transfers.receiving
+    assert len(fetches) <= 6 * sum(len(n.transfers.receiving) for n in world.live())
 
 
 def test_retries_of_a_rejected_page_are_rate_limited() -> None:
@@ -355,7 +355,7 @@ def test_removed_member_that_returns_is_refilled_before_it_serves_reads(world: W
         assert isinstance(context, ReadResponse)
         write(world, "n3", b"key%d" % i, b"new", context=context.versions.context)
     world.start("n2")
-    world.until(lambda: bool(world.node("n2").transfers.filling), 2, "n2 to doubt its data")
+    world.until(lambda: bool(world.node("n2").transfers.receiving), 2, "n2 to doubt its data")
     world.until(lambda: world.agreed() and world.drained(), 10)
     for i in range(60):
         assert read(world, "n2", b"key%d" % i) == {b"new"}

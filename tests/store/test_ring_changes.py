@@ -100,7 +100,7 @@ def test_no_acknowledged_write_is_lost_or_hidden_during_churn(seed: int) -> None
     for key in churn.acked:
         assert churn.sees(churn.rng.choice(churn.present()), key), key
     assert world.told(PartitionFilled)
-    assert {e.how for e in world.told(DrainEnded)} <= {"drained"}
+    assert {e.outcome for e in world.told(DrainEnded)} <= {"drained"}
 
 
 def ring_of(*names: str) -> Ring:

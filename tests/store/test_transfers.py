@@ -150,7 +150,7 @@ def test_cancelling_one_transfer_leaves_all_others_running() -> None:
     first = running(world, "n4")[0].partition
     assert world.call("n4", TransferCommand(first, "cancel")) is None
     mine = world.node("n4").transfers
-    world.until(lambda: mine.filling == {first}, 60, "all others to be filled")
+    world.until(lambda: mine.receiving == {first}, 60, "all others to be filled")
     assert row(world, "n4", first).state == "cancelled"
     assert row(world, "n4", first).waiting_on == CANCELLED
     assert first not in {p.partition for p in world.told(PartitionFilled, by="n4")}
@@ -167,7 +167,7 @@ def test_cancelled_transfer_stays_cancelled_after_a_restart_and_can_be_resumed()
     assert world.call("n4", TransferCommand(first, "cancel")) is None
     world.kill("n4")
     world.start("n4")
-    world.until(lambda: world.node("n4").transfers.filling == {first}, 60, "the others")
+    world.until(lambda: world.node("n4").transfers.receiving == {first}, 60, "the others")
     assert row(world, "n4", first).state == "cancelled"
     assert world.call("n4", TransferCommand(first, "resume")) is None
     world.until(world.agreed, 60, "the last one")

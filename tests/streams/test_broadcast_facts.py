@@ -37,7 +37,7 @@ def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
     for name in others:
         told = delivery_fact(world, name)
         assert told.hops == hops[told.came_from] + 1
-        assert (told.origin, told.number, told.mended) == ("n4", 1, False)
+        assert (told.origin, told.number, told.recovered) == ("n4", 1, False)
         assert told.subscribers == (3 if name in ("n2", "n5") else 0)
         assert 0 < told.took_us < 100_000
     assert max(hops.values()) > 1
@@ -52,10 +52,10 @@ def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     world.until(lambda: all_have(world, 1), 10, "everywhere")
     # Each peer receives the message once, through a tree link unless anti-entropy delivered it.
     ways = {name: delivery_fact(world, name) for name in ("n2", "n3", "n4")}
-    assert [told.mended for told in ways.values()].count(True) >= 1
+    assert [told.recovered for told in ways.values()].count(True) >= 1
     for name, told in ways.items():
         links = world.node(name).topics.links("news")
-        assert told.mended or told.came_from in links
+        assert told.recovered or told.came_from in links
 
 
 def test_scattered_message_reports_its_count_per_node() -> None:

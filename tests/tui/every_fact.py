@@ -162,7 +162,7 @@ EVERY: list[Payload] = [
     ReapingWaited(3, 2, "n4 to come back"),
     MessagesMissed(N2, 3),
     TopicPublished("show", 0, 500, 60, {N2: 60}),
-    TopicDelivered("show", N2, 7, 3, N2, 1, 60, 1_200, mended=True),
+    TopicDelivered("show", N2, 7, 3, N2, 1, 60, 1_200, recovered=True),
     TreeCompared(N2, 38, 2, 5, 40_000, 1),
     TreeRebuilt(64, 1_000, 1),
     CopiesDropped(3, 12),

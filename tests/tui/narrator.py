@@ -154,7 +154,7 @@ class Teller:
         self.beliefs[name] = {}
         self.hints[name] = {}
         self.filling[name] = 0
-        window = self.claim(name, ALIVE).window
+        window = self.claim(name, ALIVE).http_address
         pid = self.pid[name] = 4100 + int(name[1:]) + (at - START) // SECOND
         self.say(LAB, at, ProcessObserved(name, "starting", pid, Address("")))
         self.say(LAB, at + 120 * MS, ProcessObserved(name, "running", pid, window))
@@ -170,10 +170,10 @@ class Teller:
         ]
         quorum = 3 if self.architecture == "majority" else 2
         payload = SnapshotTaken(
-            name, self.incarnation[name], "demo", self.pid[name], own.gossip, own.window,
+            name, self.incarnation[name], "demo", self.pid[name], own.gossip, own.http_address,
             self.epoch[name], quorum, quorum, tuple(fates), self.ring(name), self.keys(name, at),
             tuple(range(self.filling[name])), self.depths(name), (), True,
-            architecture=self.architecture, rule=self.rules.get(name, NO_MASTER),
+            architecture=self.architecture, followed_master=self.rules.get(name, NO_MASTER),
         )  # fmt: skip
         self.say(name, at, payload)
 
@@ -302,15 +302,15 @@ class Teller:
             bytes_in=puts * 880 + 690,
             untraced=3,
             keys=self.keys(node, at),
-            filling=self.filling[node],
+            receiving=self.filling[node],
             hints=self.depths(node),
-            heard={n: min(at - last[n], self.deaf.get(n, at)) for n in beliefs},
+            last_contact={n: min(at - last[n], self.deaf.get(n, at)) for n in beliefs},
             view=digest,
             ring=self.ring(node).digest,
             lag_us=self.random.randrange(200, 1_900),
             resident_bytes=33_000_000 + int(node[1:]) * 210_000,
             trees=self.trees(node, at),
-            weights={"ping": 90, "ack": 80, "gossip": 900 if waiting else 260,
+            bytes_by_kind={"ping": 90, "ack": 80, "gossip": 900 if waiting else 260,
                      "replicawrite": puts * 560, "replicaread": puts * 300,
                      "pushpull": 700 * int(at // period % 8 == 0)},
             round_trips={n: 400 + 60 * int(n[1:]) for n in beliefs if n not in self.down},

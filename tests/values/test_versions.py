@@ -12,9 +12,9 @@ from cluster.values.versions import (
     Context,
     Record,
     Versions,
+    actor_for_write,
     includes,
     merge,
-    minting_actor,
     put,
     replica_of,
 )
@@ -43,7 +43,7 @@ class Replicas:
         self.writes += 1
         self.serial += 1
         held = self.held[replica]
-        actor = minting_actor(held, f"n{replica}", self.boots[replica], self.serial)
+        actor = actor_for_write(held, f"n{replica}", self.boots[replica], self.serial)
         value = b"%d" % self.writes
         after = put(self.versions(replica), context, actor, value, "text/plain", 0)
         self.held[replica] = Record(after, actor)
@@ -53,7 +53,7 @@ class Replicas:
             return
         held = self.held[target]
         merged = merge(self.versions(target), self.versions(source))
-        self.held[target] = Record(merged, held.mine if held is not None else "")
+        self.held[target] = Record(merged, held.local_actor if held is not None else "")
 
     def hand_off_and_forget(self, source: int, target: int) -> None:
         """Deliver a fallback node's record and drop it. The node can store the key again later."""
@@ -130,15 +130,15 @@ def test_blind_write_keeps_unobserved_siblings() -> None:
 
 def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
     held = Record(EMPTY, "n1.5.2")
-    assert minting_actor(held, "n1", 5, 9) == "n1.5.2"
-    assert minting_actor(held, "n1", 6, 1) == "n1.6.1"
-    assert minting_actor(None, "n1", 5, 9) == "n1.5.9"
-    assert minting_actor(Record(EMPTY), "n1", 5, 10) == "n1.5.a"
+    assert actor_for_write(held, "n1", 5, 9) == "n1.5.2"
+    assert actor_for_write(held, "n1", 6, 1) == "n1.6.1"
+    assert actor_for_write(None, "n1", 5, 9) == "n1.5.9"
+    assert actor_for_write(Record(EMPTY), "n1", 5, 10) == "n1.5.a"
     assert replica_of("n1.5.2") == "n1"
 
 
 def test_reusing_an_actor_after_dropping_its_record_would_lose_a_write() -> None:
-    # Why minting_actor exists (Riak's kv679): the same dot for two different writes.
+    # Why actor_for_write exists (Riak's kv679): the same dot for two different writes.
     first = put(EMPTY, {}, "n1.5.1", b"first", "", 0)
     again = put(EMPTY, {}, "n1.5.1", b"second", "", 0)
     assert {s.value for s in merge(first, again).siblings} != {b"first", b"second"}

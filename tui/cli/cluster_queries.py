@@ -63,7 +63,7 @@ def fetch_cluster_view(
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
     failures = _fetch_concurrently(
-        _probe_failure, send, [claim.window for claim in down], no_response
+        _probe_failure, send, [claim.http_address for claim in down], no_response
     )
     stuck = [
         WindowTried(c.name, HANGS)
@@ -73,10 +73,10 @@ def fetch_cluster_view(
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
         failures = _fetch_concurrently(
-            _probe_failure, retry, [claim.window for claim in missing], no_response
+            _probe_failure, retry, [claim.http_address for claim in missing], no_response
         )
         failing = {
-            claim.window: WindowTried(claim.name, failure)
+            claim.http_address: WindowTried(claim.name, failure)
             for claim, failure in zip(missing, failures, strict=True)
             if failure
         }
@@ -107,10 +107,12 @@ def _fetch_snapshots(
     first = _fetch_snapshot(send, address)
     if first is None or not isinstance(first.fact.payload, SnapshotTaken):
         return [first] if first is not None else [], []
-    forwarded = is_forwarded(address, first.fact.payload.window)
-    claims = [claim for claim in _other_members(first.fact.payload) if claim.window not in without]
+    forwarded = is_forwarded(address, first.fact.payload.http_address)
+    claims = [
+        claim for claim in _other_members(first.fact.payload) if claim.http_address not in without
+    ]
     snapshots = _fetch_concurrently(
-        _fetch_snapshot, send, [claim.window for claim in claims], no_response
+        _fetch_snapshot, send, [claim.http_address for claim in claims], no_response
     )
     missing = [
         claim
@@ -235,12 +237,14 @@ def _other_members(snapshot: SnapshotTaken) -> list[Claim]:
     return [
         claim
         for claim in claims
-        if claim.name != snapshot.name and claim.state is not MemberState.LEFT and claim.window
+        if claim.name != snapshot.name
+        and claim.state is not MemberState.LEFT
+        and claim.http_address
     ]
 
 
 def _http_addresses(snapshot: SnapshotTaken) -> dict[NodeId, Address]:
-    return {claim.name: claim.window for claim in _other_members(snapshot)}
+    return {claim.name: claim.http_address for claim in _other_members(snapshot)}
 
 
 def _fetch_concurrently(

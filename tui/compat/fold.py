@@ -137,7 +137,7 @@ def window_closed(self: ViewDraft, subject: NodeId) -> None:
 def introduce(self: ViewDraft, claim: Any) -> None:
     if claim.name not in self.nodes or claim.epoch > self.nodes[claim.name].epoch:
         node = self.node(claim.name)
-        self.nodes[claim.name] = replace(node, gossip=claim.gossip, window=claim.window)
+        self.nodes[claim.name] = replace(node, gossip=claim.gossip, window=claim.http_address)
 
 
 def speak(self: ViewDraft, fact: Fact, old: Any) -> None:

@@ -39,7 +39,7 @@ _IN_PROGRESS: Final = {
     "lose": "dropping {}% of all packets",
     "slow": "delaying the packets of {}",
 }
-"""The notices of faults that are being injected, where they differ from `Fault.doing`."""
+"""The notices of faults that are being injected, where they differ from `Fault.progress_text`."""
 
 
 class FaultInjector(Protocol):
@@ -234,7 +234,7 @@ def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...])
     """Return the notice to show while a fault is being injected. Repeating `pause` or `isolate`
     reverts that fault, so the wording depends on the node's state.
     """
-    notice = _IN_PROGRESS.get(fault.order or fault.kind, fault.doing)
+    notice = _IN_PROGRESS.get(fault.order or fault.kind, fault.progress_text)
     node = view.nodes.get(nodes[0]) if nodes else None
     if fault.takes == "node and time":
         nodes = nodes[:1]

@@ -92,8 +92,8 @@ def member_changed(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phr
     polled = fact.basis != "reported"
     if name == fact.node:
         return Phrase("announced that it is leaving") if state is MemberState.LEFT else None
-    by_gossip = not polled and payload.teller not in (fact.node, "", name)
-    source = f" (gossip from {payload.teller})" if by_gossip else ""
+    by_gossip = not polled and payload.reporter not in (fact.node, "", name)
+    source = f" (gossip from {payload.reporter})" if by_gossip else ""
     match state:
         case MemberState.ALIVE:
             return _member_alive(payload, old, source)
@@ -245,7 +245,7 @@ def drain_progressed(payload: DrainProgressed, *_: object) -> Phrase:
 
 def drain_ended(payload: DrainEnded, *_: object) -> Phrase:
     drain = payload.row
-    match payload.how:
+    match payload.outcome:
         case "drained":
             outcome = "is leaving" if drain.leaving else "stays without partitions"
             return Phrase(f"finished draining and {outcome}", "good")
@@ -306,9 +306,9 @@ def tree_compared(payload: TreeCompared, *_: object) -> Phrase | None:
 
 
 def tree_rebuilt(payload: TreeRebuilt, *_: object) -> Phrase | None:
-    if not payload.mended:
+    if not payload.corrected_leaves:
         return None
-    leaves = counted(payload.mended, "leaf", "leaves")
+    leaves = counted(payload.corrected_leaves, "leaf", "leaves")
     return Phrase(f"rebuilt its Merkle tree: {leaves} didn't match the data on disk", "bad")
 
 
@@ -383,7 +383,7 @@ def topic_published(payload: TopicPublished, *_: object) -> Phrase | None:
     """
     if payload.number:
         return None
-    remote = sum(payload.apart.values())
+    remote = sum(payload.direct_copies.values())
     subscribers, sent = (
         counted(remote + payload.subscribers, "subscriber"),
         counted(remote, "message"),
@@ -395,7 +395,7 @@ def topic_delivered(payload: TopicDelivered, *_: object) -> Phrase | None:
     """Return the log line for a message that was recovered after the broadcast tree failed to
     deliver it.
     """
-    if not payload.mended:
+    if not payload.recovered:
         return None
     return Phrase(
         f"recovered a message of {payload.origin} on {payload.topic} from {payload.came_from}"
@@ -448,7 +448,11 @@ def writes_discarded(payload: WritesDiscarded, *_: object) -> Phrase:
 
 
 def name_claimed(payload: NameClaimed, *_: object) -> Phrase:
-    above = f", above {payload.over.node}'s {payload.over.number}" if payload.over.number else ""
+    above = (
+        f", above {payload.previous_token.node}'s {payload.previous_token.number}"
+        if payload.previous_token.number
+        else ""
+    )
     return Phrase(f"claimed {payload.room} with token {payload.token.number}{above}")
 
 
@@ -541,11 +545,11 @@ def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Ph
     that has ended.
     """
     known = {(t.code, t.nodes) for t in before.troubles}
-    for trouble in payload.troubles:
+    for trouble in payload.findings:
         if (trouble.code, trouble.nodes) not in known:
             return Phrase(trouble_text(trouble), "bad" if trouble.alarm else "plain")
-    now = {(t.code, t.nodes) for t in payload.troubles}
-    troubled = {name for t in payload.troubles if t.alarm for name in t.nodes}
+    now = {(t.code, t.nodes) for t in payload.findings}
+    troubled = {name for t in payload.findings if t.alarm for name in t.nodes}
     # A problem isn't resolved if the same nodes now have another one.
     resolved = [
         t for t in before.troubles

@@ -124,7 +124,7 @@ def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> B
         bytes=payload.bytes,
         subscribers=payload.subscribers,
         origin_reported=True,
-        direct_messages=payload.apart,
+        direct_messages=payload.direct_copies,
     )
     old = _find(broadcasts, new)
     return new if old is None else replace(new, legs=old.legs)
@@ -134,7 +134,7 @@ def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> B
     at = fact.at - payload.took_us
     new = Broadcast(payload.topic, payload.origin, payload.epoch, payload.number, at)
     old = _find(broadcasts, new)
-    if old is None and payload.mended:
+    if old is None and payload.recovered:
         return None
     broadcast = old or new
     leg = Leg(
@@ -144,7 +144,7 @@ def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> B
         at=fact.at,
         took_us=payload.took_us,
         subscribers=payload.subscribers,
-        repaired=payload.mended,
+        repaired=payload.recovered,
     )
     # A restarted node can receive a message again, and only its latest report counts.
     legs = [item for item in broadcast.legs if item.node != fact.node]

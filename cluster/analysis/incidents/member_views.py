@@ -305,7 +305,7 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
     match payload:
         case ProcessObserved() | WindowClosed():
             return _apply_external_fact(cluster, fact, payload)
-        case FaultInjected() if not FAULTS[payload.kind].silencing:
+        case FaultInjected() if not FAULTS[payload.kind].makes_unresponsive:
             return cluster  # A corrupt record or a slow disk can't make a node unresponsive.
         case FaultInjected():
             fault = ActiveFault(payload.kind, payload.subject, payload.peers, fact.at, fact.id)
@@ -391,9 +391,9 @@ def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) ->
         case PulseReported():
             node = replace(
                 node,
-                last_heard=payload.heard,
+                last_heard=payload.last_contact,
                 hints={d.target: d.count for d in payload.hints},
-                pending_partitions=payload.filling,
+                pending_partitions=payload.receiving,
                 view=payload.view,
                 ring=payload.ring,
                 reported_at=fact.at,
@@ -446,9 +446,11 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         node,
         started_at=payload.started_at or node.started_at,
         opinions=opinions,
-        last_heard={f.claim.name: f.heard for f in payload.members if f.claim.name != fact.node},
+        last_heard={
+            f.claim.name: f.last_contact for f in payload.members if f.claim.name != fact.node
+        },
         hints={depth.target: depth.count for depth in payload.hints},
-        pending_partitions=len(payload.filling),
+        pending_partitions=len(payload.receiving),
         ring=payload.ring.digest,
         table=payload.ring if payload.ring.led else None,
         led_partitions=count_led_partitions(payload.ring) if payload.ring.led else {},

@@ -263,7 +263,7 @@ class RealComparison:
             self._subscriptions.follow(self._lab, NodeId(name))
         if not await self._lab.wait_until_serving() or await self._settle() is None:
             raise LabError(f"The five {order.architecture} nodes did not become ready. Try again.")
-        master = (await self._node_snapshot("n1")).rule.master
+        master = (await self._node_snapshot("n1")).followed_master.master
         schedule_plan = self._plan = with_master(self._plan, master)
         moves = OwnerMoves(
             schedule_plan.witness, (await self._node_snapshot(schedule_plan.witness)).ring
@@ -387,10 +387,10 @@ class RealComparison:
             snapshots = await asyncio.gather(*map(_fetch_snapshot, http_addresses))
         except HttpApiError:
             return False
-        masters = {snapshot.rule.master for snapshot in snapshots}
+        masters = {snapshot.followed_master.master for snapshot in snapshots}
         rings = {snapshot.ring.digest for snapshot in snapshots}
         has_hints = any(depth.count for snapshot in snapshots for depth in snapshot.hints)
-        transfers_done = not any(snapshot.filling for snapshot in snapshots)
+        transfers_done = not any(snapshot.receiving for snapshot in snapshots)
         if len(masters) > 1 or len(rings) > 1 or has_hints or not transfers_done:
             return False
         return len(http_addresses) == len(self._names) and await self._lab.wait_until_serving()

@@ -250,7 +250,7 @@ class MaelstromAdapter:
         node = self._host.node
         has_all_members = node.placement.ring.members == self._all_nodes
         ready = has_all_members and (
-            self._workload not in STORAGE_WORKLOADS or not node.transfers.filling
+            self._workload not in STORAGE_WORKLOADS or not node.transfers.receiving
         )
         if ready or self._now >= self._init_due:
             line, self._init = self._init, None

@@ -61,7 +61,7 @@ class Names(Struct, frozen=True):
         blocks.
         """
         gossip = self._resolve_own(self.gossip, known.gossip if known else "")
-        http_address = self._resolve_own(self.http_address, known.window if known else "")
+        http_address = self._resolve_own(self.http_address, known.http_address if known else "")
         if gossip is None or http_address is None:
             return None
         resolved = dict.fromkeys(address for seed in self.seeds for address in resolve_all(seed))
@@ -200,7 +200,7 @@ async def follow_names(
         if resolved is None:
             continue  # Keep the previous addresses while DNS is unavailable.
         if not resolved.seeds:
-            resolved = NamesChanged(known.seeds, resolved.gossip, resolved.window)
+            resolved = NamesChanged(known.seeds, resolved.gossip, resolved.http_address)
         if resolved != known:
             known = resolved
             on_change(resolved)

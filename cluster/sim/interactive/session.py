@@ -218,7 +218,7 @@ class WatchedWorld:
             e.subject for e in episodes if e.kind == "leave" and nodes.get(e.subject) is None
         }
         return all(e.kind in HARMLESS for e in episodes) and all(
-            node is not None and not node.transfers.filling and not node.hints.depths()
+            node is not None and not node.transfers.receiving and not node.hints.depths()
             for name, node in nodes.items()
             if name not in departed
         )

@@ -308,7 +308,7 @@ class OwnerInvariant(Invariant):
         for key, writes in self.log.changes.items():
             raw = key.encode()
             partition = partition_of(raw, node.placement.ring.partitions)
-            if not node.placement.owns(partition) or partition in node.transfers.filling:
+            if not node.placement.owns(partition) or partition in node.transfers.receiving:
                 continue
             old = self.world.now - REPLICATION_GRACE_US
             known = next((op for op in writes if op.outcome == "ok" and op.ended < old), None)

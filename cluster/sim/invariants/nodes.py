@@ -56,7 +56,7 @@ class QueueInvariant(Invariant):
         _check_range(host, "rooms", len(node.rooms.running), rooms.rooms_max)
         _check_range(host, "rumours", len(node.members.rumours), members)
         ring = node.placement.ring
-        _check_range(host, "partition transfers", len(node.transfers.filling), ring.partitions)
+        _check_range(host, "partition transfers", len(node.transfers.receiving), ring.partitions)
 
 
 def _check_range(host: Host, what: str, count: int, limit: int) -> None:
@@ -167,7 +167,7 @@ class FactInvariant(Invariant):
         if claim.state is MemberState.DEAD and payload.via == "pushpull":
             raise InvariantBrokenError(
                 "membership",
-                f"{fact.node} marked {claim.name} as dead after a push/pull with {payload.teller}; push/pull data can be stale, so the node should only have become suspect",
+                f"{fact.node} marked {claim.name} as dead after a push/pull with {payload.reporter}; push/pull data can be stale, so the node should only have become suspect",
                 "death-from-push-pull",
             )
         key = (fact.node, fact.epoch, claim.name)

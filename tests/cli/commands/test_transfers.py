@@ -136,7 +136,7 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     with pytest.raises(PlanError, match="n9"):
         forget_preview(before, world.now, (NodeId("n9"),))
     world.call("n1", ForgetCommand(gone))
-    world.until(lambda: world.agreed() and not world.node("n3").transfers.filling, 30)
+    world.until(lambda: world.agreed() and not world.node("n3").transfers.receiving, 30)
     after = view_of(world)
     assert list(after.nodes) == ["n1", "n2", "n3"]
     assert status(after, world.now).fine

@@ -127,7 +127,7 @@ async def test_non_loopback_address_of_a_host_name_is_preferred(
     NameService(monkeypatch, n1=("127.0.1.1", "10.0.0.1"), n2=("127.0.1.1",), localhost=("::1",))
     here = advertised_names(ANY4, ANY6, "n1:7400", "", ())
     found = await resolve_own_addresses(here, pytest.fail)
-    assert (found.gossip, found.window) == ("10.0.0.1:7400", "10.0.0.1:7500")
+    assert (found.gossip, found.http_address) == ("10.0.0.1:7400", "10.0.0.1:7500")
     with raises_kind(BindError, "local-address", "n2", "127.0.1.1"):
         await resolve_own_addresses(advertised_names(ANY4, ANY6, "n2:7400", "", ()), pytest.fail)
     everywhere = ("fe80::1", "2001:db8::1", "192.0.2.1")

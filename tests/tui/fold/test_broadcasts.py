@@ -89,7 +89,7 @@ def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
 def test_broadcast_path_does_not_depend_on_fact_order(rng: Random) -> None:
     telling = broadcast()
     late = next(
-        f for f in telling.facts if isinstance(f.payload, TopicDelivered) and f.payload.mended
+        f for f in telling.facts if isinstance(f.payload, TopicDelivered) and f.payload.recovered
     )
     others = [fact for fact in telling.facts if fact is not late]
     mixed = [*rng.sample(others, len(others)), late]

@@ -347,12 +347,12 @@ def _process_status(row: ProcessRow) -> ProcessStatus:
     return ProcessStatus(
         row.process,
         row.name,
-        row.begun,
+        row.initial_call,
         row.now,
         row.queue,
         row.memory,
         row.reductions,
-        round(row.taken, 1) if row.taken >= 0 else None,
+        round(row.consumed_per_s, 1) if row.consumed_per_s >= 0 else None,
     )
 
 

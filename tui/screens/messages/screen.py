@@ -213,8 +213,8 @@ def describe_cause(story: Story, step: StoryStep) -> str:
     if descriptions:
         return descriptions[-1] + inferred
     payload = step.fact.payload
-    if isinstance(payload, MemberChanged) and payload.teller not in (step.fact.node, ""):
-        return f"reported by {payload.teller} in a message that was not traced"
+    if isinstance(payload, MemberChanged) and payload.reporter not in (step.fact.node, ""):
+        return f"reported by {payload.reporter} in a message that was not traced"
     return (
         "a client request"
         if step.id == story.root and has_client(story)

@@ -322,17 +322,17 @@ def untraced(story: Story) -> list[MessageSlope]:
     slopes: list[MessageSlope] = []
     for place, step in enumerate(story.steps):
         change = step.fact.payload
-        if not isinstance(change, MemberChanged) or change.teller in (step.fact.node, ""):
+        if not isinstance(change, MemberChanged) or change.reporter in (step.fact.node, ""):
             continue
         if any(cause in arrived for cause in step.causes):
             continue
         known = [
             item for item in story.steps[:place]
-            if item.fact.node == change.teller and isinstance(item.fact.payload, MemberChanged)
+            if item.fact.node == change.reporter and isinstance(item.fact.payload, MemberChanged)
         ]  # fmt: skip
         at = moment(step)
         since = min(at, moment(known[-1])) if known else at
-        slopes.append(MessageSlope(change.teller, step.fact.node, since, at, lost=False))
+        slopes.append(MessageSlope(change.reporter, step.fact.node, since, at, lost=False))
     return slopes
 
 

@@ -45,7 +45,7 @@ def paint_processes_panel(frame: Frame, box: Box, processes: tuple[ProcessRow, .
             frame.text(x, y, "none", "faint")
             y += 1
         for row in leaders:
-            cells = (row.name or row.begun or row.process, row.begun, row.now)
+            cells = (row.name or row.initial_call or row.process, row.initial_call, row.now)
             for column, cell in enumerate(cells[: len(headings)]):
                 frame.text(x + column * width, y, fit(cell, width - 2))
             frame.right(

@@ -17,10 +17,17 @@ ONLY_D = frozenset((D,))
 QUIZ = frozenset(("quiz",))
 ALL_RESPOND = UnreachableNodes()
 SERVER = ProcessRow(
-    "<0.9.0>", "Quiz.Router", "quiz:init/1", "Quiz.Router.slow/1", 200_000, 0, 0, grows=True
+    "<0.9.0>",
+    "Quiz.Router",
+    "quiz:init/1",
+    "Quiz.Router.slow/1",
+    200_000,
+    0,
+    0,
+    queue_not_shrinking=True,
 )
-HUNG_SERVER = replace(SERVER, takes_none=True, taken=0.0)
-SLOW_SERVER = replace(SERVER, queue=30_000, taken=10.0, grows=False)
+HUNG_SERVER = replace(SERVER, consumed_nothing=True, consumed_per_s=0.0)
+SLOW_SERVER = replace(SERVER, queue=30_000, consumed_per_s=10.0, queue_not_shrinking=False)
 
 
 def node(name, *, disconnected=(), mnesia_nodes=(), **fields):
@@ -186,13 +193,13 @@ SCENARIOS = {
         ),
     ),
     "mailbox stuck": (with_processes(b=(HUNG_SERVER,)),),
-    "mailbox growing": (with_processes(b=(replace(SERVER, longer=True),)),),
+    "mailbox growing": (with_processes(b=(replace(SERVER, queue_grew=True),)),),
     "mailbox not shrinking": (with_processes(b=(SERVER,)),),
     "short mailbox stuck beside a long one": (
         with_processes(b=(SERVER, replace(HUNG_SERVER, name="db", process="<0.8.0>", queue=60))),
     ),
     "mailbox slow": (with_processes(b=(SLOW_SERVER,)),),
-    "mailbox very slow": (with_processes(b=(replace(SLOW_SERVER, queue=60, taken=0.5),)),),
+    "mailbox very slow": (with_processes(b=(replace(SLOW_SERVER, queue=60, consumed_per_s=0.5),)),),
     "servers wait for another": _servers_wait_for_c(),
     "application gave up": (with_applications(b=_GAVE_UP),),
     "application stopped": (with_applications(b=NodeApplications(left_code=QUIZ)),),

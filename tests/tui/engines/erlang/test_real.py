@@ -86,7 +86,7 @@ class Watch:
             self.view = fold(self.view, facts)
             for fact in facts:
                 if isinstance(fact.payload, ServiceObserved):
-                    self.codes.update(finding.code for finding in fact.payload.troubles)
+                    self.codes.update(finding.code for finding in fact.payload.findings)
             if so():
                 return
             assert monotonic() < deadline, f"not seen: {what}; {verdict(self.view, now()).text}"

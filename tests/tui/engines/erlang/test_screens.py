@@ -35,7 +35,7 @@ TELLING = EngineInfo("Erlang", 250_000, ("memory", "uptime"), suspects=False)
 PROCESSES = (
     ProcessRow(
         "<0.311.0>", "Quiz.Router", "Quiz.Router.init/1", "Quiz.Router.slow/1", 3_104, 9_100_000, 81_204,
-        grows=True,
+        queue_not_shrinking=True,
     ),
     ProcessRow("<0.44.0>", "code_server", "erlang:apply/2", "code_server:loop/1", 0, 264_000, 0),
     ProcessRow("<0.512.0>", "", "Quiz.Player.init/1", "gen_server:loop/7", 0, 21_000, 1_950_000),

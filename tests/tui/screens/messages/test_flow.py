@@ -131,10 +131,10 @@ def test_belief_from_an_untraced_message_names_its_source() -> None:
     kept = [fact for chunk in trace.chunks for fact in chunk.facts()] + list(trace.tail)
     told = 0
     for fact in kept:
-        if isinstance(fact.payload, MemberChanged) and fact.payload.teller not in (fact.node, ""):
+        if isinstance(fact.payload, MemberChanged) and fact.payload.reporter not in (fact.node, ""):
             told += 1
             said = describe_cause(story, StoryStep(fact, ()))
-            assert said == f"reported by {fact.payload.teller} in a message that was not traced"
+            assert said == f"reported by {fact.payload.reporter} in a message that was not traced"
     assert told
 
 
@@ -205,10 +205,10 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
     assert story is not None
     ways = untraced(story)
     told = {
-        (step.fact.payload.teller, step.fact.node)
+        (step.fact.payload.reporter, step.fact.node)
         for step in story.steps
         if isinstance(step.fact.payload, MemberChanged)
-        and step.fact.payload.teller not in ("", step.fact.node)
+        and step.fact.payload.reporter not in ("", step.fact.node)
     }
     assert {(way.source, way.to) for way in ways} == told
     assert told
@@ -226,7 +226,7 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
 def is_told(step: StoryStep) -> bool:
     """Return whether a step is a belief that a node learned from another node."""
     news = step.fact.payload
-    return isinstance(news, MemberChanged) and news.teller not in ("", step.fact.node)
+    return isinstance(news, MemberChanged) and news.reporter not in ("", step.fact.node)
 
 
 @pytest.mark.wording

@@ -77,7 +77,7 @@ def test_node_stays_refusing_while_it_reports_a_full_disk() -> None:
         "r",
         0,
         0,
-        trouble=FULL,
+        disk_error=FULL,
     )
     view = fold(view, [Fact(n3.name, n3.epoch, 1_000_000, END, END, pulse)])
     assert node_state(view, NodeId("n3"), END).word == "refusing"

@@ -31,7 +31,7 @@ def test_full_disk_is_read_from_its_field_if_the_node_sends_one() -> None:
         ("any", None, False),
     )
     for text, field, expected in cases:
-        snapshot = replace(fact.payload, trouble=text, disk_full=field)
+        snapshot = replace(fact.payload, disk_error=text, disk_full=field)
         for payload in (snapshot, PersistFailed(text, field)):
             view = fold(ClusterView(), [replace(fact, payload=payload)])
             assert has_full_disk(view.nodes[N1]) is expected

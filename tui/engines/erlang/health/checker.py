@@ -369,7 +369,7 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
         _format_process(name, row)
         for name, state in answers.items()
         for row in state.processes
-        if row.takes_none
+        if row.consumed_nothing
     }
 
     def waits_for(name: NodeId, row: ProcessRow) -> list[str]:
@@ -382,8 +382,8 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
 
     def weight(candidate: tuple[NodeId, ProcessRow]) -> tuple[bool, bool, float, int]:
         name, row = candidate
-        blocks_others = row.takes_none and hung.isdisjoint(waits_for(name, row))
-        return row.takes_none, blocks_others, _wait_s(row), row.queue
+        blocks_others = row.consumed_nothing and hung.isdisjoint(waits_for(name, row))
+        return row.consumed_nothing, blocks_others, _wait_s(row), row.queue
 
     worst = [
         max(((name, row) for row in backlogged), key=weight)
@@ -396,16 +396,16 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
         if others:
             detail = f"; it is waiting for {others[0]}"
         wait_s = _wait_s(row)
-        if row.takes_none:
+        if row.consumed_nothing:
             subcode = "mailbox-stuck"
             impact, trend = "Calls hang", f"none was processed in {STUCK_AFTER_US // 1_000_000} s"
         elif wait_s >= CALL_S:
             subcode = "mailbox-slow"
             impact, trend = (
                 f"Calls wait {_format_delay(wait_s)}",
-                f"it processes {_format_rate(row.taken)}",
+                f"it processes {_format_rate(row.consumed_per_s)}",
             )
-        elif row.longer:
+        elif row.queue_grew:
             subcode = "mailbox-growing"
             impact, trend = "Call latency is rising", "the queue is growing"
         else:
@@ -423,7 +423,7 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
 
 
 def _format_process(name: NodeId, row: ProcessRow) -> str:
-    return f"`{row.name or row.begun or row.process}` on {name}"
+    return f"`{row.name or row.initial_call or row.process}` on {name}"
 
 
 def _format_process_reference(process: str) -> str:
@@ -442,14 +442,14 @@ def _has_backlog(row: ProcessRow) -> bool:
     late = (
         is_server(row)
         and row.queue >= SERVER_BACKLOG
-        and _wait_s(row) >= (CALL_S if row.grows else SHRINKING_DELAY_MAX_S)
+        and _wait_s(row) >= (CALL_S if row.queue_not_shrinking else SHRINKING_DELAY_MAX_S)
     )
-    return row.takes_none or late or (row.grows and row.queue >= LONG_QUEUE)
+    return row.consumed_nothing or late or (row.queue_not_shrinking and row.queue >= LONG_QUEUE)
 
 
 def _wait_s(row: ProcessRow) -> float:
     """Return the seconds that a new message would wait in the mailbox, or 0 if that is unknown."""
-    return row.queue / row.taken if row.taken > 0 else 0.0
+    return row.queue / row.consumed_per_s if row.consumed_per_s > 0 else 0.0
 
 
 def _format_delay(seconds: float) -> str:

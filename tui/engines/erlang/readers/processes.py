@@ -108,8 +108,8 @@ class ProcessReader:
                         earlier_length = queue_lengths.get(process, row.queue)
                         rows[process] = replace(
                             row,
-                            grows=row.queue >= earlier_length,
-                            longer=row.queue > earlier_length,
+                            queue_not_shrinking=row.queue >= earlier_length,
+                            queue_grew=row.queue > earlier_length,
                         )
             case _:
                 pass
@@ -169,11 +169,11 @@ class ProcessReader:
                 measured[process] = replace(
                     rows[process],
                     queue=history[-1],
-                    grows=history[-1] >= history[0],
-                    longer=longer,
-                    takes_none=not taken
+                    queue_not_shrinking=history[-1] >= history[0],
+                    queue_grew=longer,
+                    consumed_nothing=not taken
                     and (longer or history[-1] >= LONG_QUEUE or is_server(rows[process])),
-                    taken=taken * 1e6 / elapsed_us if taken >= 0 else -1.0,
+                    consumed_per_s=taken * 1e6 / elapsed_us if taken >= 0 else -1.0,
                 )
         return measured
 
@@ -181,7 +181,7 @@ class ProcessReader:
         self, rows: Mapping[Pid, ProcessRow]
     ) -> dict[str, frozenset[str]]:
         """Return the servers that each stuck process is waiting for."""
-        calling = [p for p, row in rows.items() if row.takes_none and row.now == CALLS]
+        calling = [p for p, row in rows.items() if row.consumed_nothing and row.now == CALLS]
         if not calling:
             return {}
         match await self._run(MONITORS, [(Atom("Some"), list(calling))]):
@@ -238,7 +238,7 @@ def estimate_handled_messages(lengths: Sequence[int]) -> float:
 
 def is_server(row: ProcessRow) -> bool:
     """Return whether the process was started as an OTP server, which handles every message."""
-    return row.begun.startswith("supervisor:") or row.begun.endswith(
+    return row.initial_call.startswith("supervisor:") or row.initial_call.endswith(
         (":init/1", ".init/1", "gen_event:init_it/6")
     )
 
@@ -293,7 +293,7 @@ def _parse_process_row(process: Pid, info: list[Term], initial_call: Term, rate:
     return ProcessRow(
         process=format_pid(process),
         name=registered(properties),
-        begun=function_text(resolve_initial_call(properties, initial_call)),
+        initial_call=function_text(resolve_initial_call(properties, initial_call)),
         now=function_text(properties.get("current_function")),
         queue=queue if isinstance(queue, int) else 0,
         memory=memory if isinstance(memory, int) else 0,

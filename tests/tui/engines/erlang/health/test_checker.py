@@ -167,9 +167,11 @@ NO_FINDINGS = {
         nodes(A, B, C, disconnected=(D,)),
         UnreachableNodes(hung=ONLY_D),
     ),
-    "mailbox shrinking": (with_processes(b=(replace(SERVER, grows=False),)),),
+    "mailbox shrinking": (with_processes(b=(replace(SERVER, queue_not_shrinking=False),)),),
     "mailbox empty in 20 s": (with_processes(b=(replace(SLOW_SERVER, queue=200),)),),
-    "slow process is no server": (with_processes(b=(replace(SLOW_SERVER, begun="quiz:work/1"),)),),
+    "slow process is no server": (
+        with_processes(b=(replace(SLOW_SERVER, initial_call="quiz:work/1"),)),
+    ),
     "application used as a library": (
         with_applications(a=LIBRARY, b=LIBRARY, c=LIBRARY, d=LIBRARY),
     ),

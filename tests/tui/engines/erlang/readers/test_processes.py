@@ -114,10 +114,10 @@ UNTOLD: Term = (Atom("proc_lib"), Atom("init_p"), 5)
 async def test_process_row_has_name_functions_and_reduction_rate() -> None:
     rows = await ProcessReader(Node(200).run).read(200)
     first = max(rows, key=lambda row: row.queue)
-    assert (first.process, first.name, first.queue, first.grows) == (
+    assert (first.process, first.name, first.queue, first.queue_not_shrinking) == (
         "<0.200.0>", "Quiz.Router", 200, True,
     )  # fmt: skip
-    assert (first.begun, first.now) == ("erlang:apply/2", "Quiz.Router.slow/1")
+    assert (first.initial_call, first.now) == ("erlang:apply/2", "Quiz.Router.slow/1")
     assert first.reductions == 400, "200 in half a second"
     assert all(row.process != "<0.99.0>" for row in rows), "who asks is not among them"
 
@@ -168,13 +168,13 @@ async def test_process_that_consumes_no_messages_is_hung(
     begun: Term, lengths: list[int], *, takes_none: bool
 ) -> None:
     (row,) = await mailbox(*lengths, begun=begun).read(1)
-    assert row.takes_none == takes_none
+    assert row.consumed_nothing == takes_none
 
 
 async def test_slow_server_reports_its_consumption_rate() -> None:
     (row,) = await mailbox(*range(30_000, 29_970, -1)).read(1)
-    assert row.taken == pytest.approx(100, rel=0.1), "one in 10 ms"
-    assert not row.longer
+    assert row.consumed_per_s == pytest.approx(100, rel=0.1), "one in 10 ms"
+    assert not row.queue_grew
 
 
 def test_consumption_is_estimated_despite_concurrent_arrivals() -> None:
