@@ -139,4 +139,6 @@ def _longer(a: Outage, b: Outage) -> Outage:
 
 
 def _increment(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
+    if outcome == "ok":  # This is the common case, and `replace` is slower.
+        return OutcomeCounts(bucket.began, bucket.ok + 1, bucket.failed, bucket.maybe, bucket.late)
     return replace(bucket, **{outcome: getattr(bucket, outcome) + 1})
