@@ -32,7 +32,6 @@ from talk.pictures.animations import ANIMATED_KINDS, FLOOD, KIND, AnimationPlaye
 from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
 from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, length_us
-from talk.pictures.slide import DiagramData, shows_recording, source_label
 from talk.report import summary_line
 from talk.stage.claims import ClaimResult, format_condition, format_measurement, mark_of
 from talk.stage.painting import StageScene, paint
@@ -199,47 +198,17 @@ def stage_scene(
     performance: Performance, *, utc_offset_us: int = 0, elapsed_s: int = 0
 ) -> StageScene:
     """Return a snapshot of the performance for rendering."""
-    director, backend = performance.director, performance.backend
-    following = director.next_slide
     view, now = performance.displayed
-    return StageScene(
-        slide=director.slide,
-        step=director.step,
-        total=director.total,
-        scene=Scene(
-            view=view,
-            now=now,
-            own=False,
-            frozen=director.frozen,
-            motion=False,
-            zone_us=utc_offset_us,
-            source=ON_STAGE,
-        ),
-        live=director.live,
-        caption=director.caption,
-        results=performance.results,
-        playing=DiagramData(
-            tuple(performance.progress_messages),
-            performance.played,
-            beam=performance.beam.cluster.result,
-            beam_view=performance.beam.cluster.view,
-            beam_now=performance.beam.cluster.now,
-        ),
-        label=source_label(
-            director.live, backend.label(), recorded=bool(performance.beam.cluster.result.recorded)
-        ),
-        recorded=shows_recording(
-            director.live,
-            cluster_recorded=not backend.makes,
-            beam_recorded=bool(performance.beam.cluster.result.recorded),
-        ),
-        beam_status=performance.beam.footer_note,
-        next_title=following.title if following is not None else "",
-        parts=performance.deck.parts,
-        part=director.part,
-        elapsed_s=elapsed_s,
-        late=director.delay_warning,
+    scene = Scene(
+        view=view,
+        now=now,
+        own=False,
+        frozen=performance.director.frozen,
+        motion=False,
+        zone_us=utc_offset_us,
+        source=ON_STAGE,
     )
+    return performance.snapshot(scene, elapsed_s)
 
 
 # --- the HTML page ---------------------------------------------------------------------------------

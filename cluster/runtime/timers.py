@@ -9,16 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.inputs import (
     TimerKey,
 )
 from cluster.runtime import clock
-
-if TYPE_CHECKING:
-    pass
-
 
 STALE_SLACK: Final = 256
 

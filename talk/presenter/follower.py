@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from talk.deck.model import is_in_main_sequence
 from talk.stage.director import CueRun, Director
 
 STARTUP_SAMPLES_MAX: Final = 20
@@ -21,12 +22,6 @@ class StepTiming(Struct, frozen=True):
     """Duration on the cluster's clock in microseconds, or a negative value if the step hasn't
     finished.
     """
-
-
-def _is_timed_slide(director: Director) -> bool:
-    """Return whether the current slide counts toward the talk's planned time."""
-    slide = director.slide
-    return not (slide.skipped or slide.question or slide.appendix)
 
 
 class PerformanceFollower:
@@ -72,7 +67,7 @@ class PerformanceFollower:
             return
         if self._started_s is None and place > 0:
             self._started_s = now_s
-        if place > 0 and not self._first_known and _is_timed_slide(director):
+        if place > 0 and not self._first_known and is_in_main_sequence(director.slide):
             self.first, self._first_known = place, True
         if (
             self._observed_s is not None

@@ -34,6 +34,7 @@ from talk.deck.model import (
     Slide,
     Step,
     Wait,
+    is_in_main_sequence,
 )
 from talk.deck.versions import has_same_demo, matching_slide
 from talk.stage.claims import describe_predicate, retarget_predicate
@@ -242,7 +243,7 @@ class Director:
     @property
     def total(self) -> int:
         """The number of the last slide in the main sequence."""
-        numbers = (slide.number for slide in self.deck.slides if self._is_main_slide(slide))
+        numbers = (slide.number for slide in self.deck.slides if is_in_main_sequence(slide))
         return max(numbers, default=len(self.deck.slides))
 
     @property
@@ -305,7 +306,7 @@ class Director:
         """Open the slide at index `slide_index`. If `returning` is set, reveal all its text and make its cues
         wait for a key press.
         """
-        if self.place >= 0 and self._is_main_slide(self.slide):
+        if self.place >= 0 and is_in_main_sequence(self.slide):
             self._return_index = self.place
         return self._collect_orders(
             lambda: self._open_slide(slide_index, moment, returning=returning, fresh=False)
@@ -370,7 +371,7 @@ class Director:
             if following is None:
                 self.notice = AT_LAST_SLIDE
             else:
-                returns = following == self._return_index and not self._is_main_slide(self.slide)
+                returns = following == self._return_index and not is_in_main_sequence(self.slide)
                 self._open_slide(following, moment, returning=returns, fresh=False)
 
     def _request_skip(self, run: int, moment: StageMoment) -> None:
@@ -396,18 +397,14 @@ class Director:
         before = [
             place
             for place in range(self.place)
-            if self._is_main_slide(self.deck.slides[place])
+            if is_in_main_sequence(self.deck.slides[place])
         ]  # fmt: skip
-        if self._return_index is not None and not self._is_main_slide(self.slide):
+        if self._return_index is not None and not is_in_main_sequence(self.slide):
             before = [self._return_index]
         if before:
             self._open_slide(before[-1], moment, returning=True, fresh=False)
         else:
             self.notice = AT_FIRST_SLIDE
-
-    def _is_main_slide(self, slide: Slide) -> bool:
-        """Return whether a slide is in the main sequence."""
-        return not (slide.skipped or slide.question or slide.appendix)
 
     def _next_index(self) -> int | None:
         """Return the index of the next slide, or None at the end.
@@ -420,11 +417,11 @@ class Director:
             slide = self.deck.slides[place]
             if slide.skipped:
                 continue
-            if self._is_main_slide(slide) or (here.appendix and slide.appendix):
+            if is_in_main_sequence(slide) or (here.appendix and slide.appendix):
                 return place
             if here.question and slide.question == here.question:
                 return place
-        return None if self._is_main_slide(here) else self._return_index
+        return None if is_in_main_sequence(here) else self._return_index
 
     # --- letting the audience choose a node -----------------------------------------------------------
 

@@ -95,19 +95,20 @@ def header_text(text: str) -> str:
     return text
 
 
-def node_count(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 30):
-        raise argparse.ArgumentTypeError(
-            f"invalid number of nodes {text!r}: must be a whole number from 1 to 30"
-        )
+def whole_number(text: str, least: int, most: int, noun: str, rule: str) -> int:
+    """Parse a number from `least` to `most`. `noun` and `rule` describe it in the error message."""
+    if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
+        raise argparse.ArgumentTypeError(f"invalid {noun} {text!r}: must be {rule}")
     return int(text)
+
+
+def node_count(text: str) -> int:
+    return whole_number(text, 1, 30, "number of nodes", "a whole number from 1 to 30")
 
 
 def port(text: str) -> int:
     """Parse a TCP port number. Port 0 selects a free port."""
-    if not (text.isascii() and text.isdigit() and int(text) <= 65_535):
-        raise argparse.ArgumentTypeError(f"invalid port {text!r}: must be between 0 and 65535")
-    return int(text)
+    return whole_number(text, 0, 65_535, "port", "between 0 and 65535")
 
 
 def seconds(text: str) -> float:
@@ -141,11 +142,7 @@ def non_negative_integer(text: str) -> int:
 
 def milliseconds(text: str) -> int:
     """Parse an integer number of milliseconds between 0 and 60,000."""
-    if not (text.isascii() and text.isdigit() and int(text) <= 60_000):
-        raise argparse.ArgumentTypeError(
-            f"invalid duration {text!r}: must be between 0 and 60000 milliseconds"
-        )
-    return int(text)
+    return whole_number(text, 0, 60_000, "duration", "between 0 and 60000 milliseconds")
 
 
 def read_standard_input() -> bytes:

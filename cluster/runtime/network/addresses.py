@@ -128,14 +128,7 @@ def is_wildcard(host: str) -> bool:
 
 def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
     """Return a UDP socket and a listening TCP socket that are bound to the same port."""
-    numeric = resolve_address(address)
-    endpoint = None if numeric is None else parse_address(numeric)
-    if endpoint is None:
-        raise BindError(
-            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:7400.",
-            kind="bad-address",
-        )
-    host, requested_port = endpoint
+    host, requested_port = _endpoint_to_bind(address, example_port=7400)
     for _ in range(BIND_TRIES):
         udp_socket = _bind_socket(host, requested_port, socket.SOCK_DGRAM)
         try:
@@ -153,14 +146,18 @@ def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
 
 
 def bind_listener(address: str) -> socket.socket:
+    return _bind_socket(*_endpoint_to_bind(address, example_port=7500), socket.SOCK_STREAM)
+
+
+def _endpoint_to_bind(address: str, example_port: int) -> tuple[str, int]:
     numeric = resolve_address(address)
     endpoint = None if numeric is None else parse_address(numeric)
     if endpoint is None:
         raise BindError(
-            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:7500.",
+            f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:{example_port}.",
             kind="bad-address",
         )
-    return _bind_socket(*endpoint, socket.SOCK_STREAM)
+    return endpoint
 
 
 def bound_address(bound: socket.socket) -> Address:

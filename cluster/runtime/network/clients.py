@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from cluster.effects import Response
 from cluster.facts import DropReason
@@ -24,10 +24,6 @@ from cluster.wire import (
     decode,
     recover_valid_calls,
 )
-
-if TYPE_CHECKING:
-    pass  # Importing it adds 30 ms to startup.
-
 
 CALLS_OPEN_MAX: Final = 1_024
 

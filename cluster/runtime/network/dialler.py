@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.facts import DropReason
 from cluster.runtime import clock
@@ -18,10 +18,6 @@ from cluster.wire import (
     MalformedMessageError,
     decode,
 )
-
-if TYPE_CHECKING:
-    pass  # Importing it adds 30 ms to startup.
-
 
 DIAL_TIMEOUT_S: Final = 1.0
 HANDSHAKE_TIMEOUT_S: Final = 3.0

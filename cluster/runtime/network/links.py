@@ -54,6 +54,7 @@ from cluster.wire import (
 
 if TYPE_CHECKING:
     from cluster.encryption import Keyring  # Importing it adds 30 ms to startup.
+
 DIAL_AGAIN_US: Final = 100_000
 """Delay before redialling after a failure, so that each send doesn't cause its own attempt."""
 MISSED_US: Final = SECOND
@@ -215,8 +216,7 @@ class PeerLinks:
         self._monitor.stop()
         for dial in self._dials:
             dial.cancel()
-        if self._dials:
-            await asyncio.gather(*self._dials, return_exceptions=True)
+        await asyncio.gather(*self._dials, return_exceptions=True)
         for stream in (*self._peer_by_stream, *self._clients):
             stream.close()
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.config import SECOND
 from cluster.runtime import clock
@@ -19,9 +19,6 @@ from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.peer_link import PeerLink
 from cluster.runtime.network.reachability import Reachability
 from cluster.runtime.network.stream import FramedStream
-
-if TYPE_CHECKING:
-    pass  # Importing it adds 30 ms to startup.
 
 KEEPALIVE_INTERVAL_S: Final = 0.5
 """Seconds within which a node acknowledges incoming traffic, with a `Hello` if necessary."""

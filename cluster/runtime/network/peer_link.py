@@ -7,14 +7,10 @@ message order. The other connection is closed once it is idle.
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.runtime.network.stream import FramedStream
 from cluster.values.members import NOBODY, Address, NodeId
-
-if TYPE_CHECKING:
-    pass  # Importing it adds 30 ms to startup.
-
 
 QUEUE_BYTES_MAX: Final = 24 * 1_048_576
 """Maximum bytes queued for a peer while connecting. Further frames are dropped."""

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol, Self
+from typing import Final, Protocol, Self
 
 from cluster.facts import DropReason
 from cluster.inputs import Received
-
-if TYPE_CHECKING:
-    pass  # Importing it adds 30 ms to startup.
 
 
 class CodedDetail(str):

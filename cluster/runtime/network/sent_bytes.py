@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 from cluster.messages import (
     KINDS,
@@ -20,10 +20,6 @@ from cluster.wire import (
     encode_compound,
     encode_frame,
 )
-
-if TYPE_CHECKING:
-    pass  # Importing it adds 30 ms to startup.
-
 
 COMPOUNDED: Final = frozenset(
     {ReplicaWrite, ReplicaWritten, ReplicaRead, ReplicaValue, ClientAnswer}

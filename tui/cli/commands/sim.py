@@ -9,7 +9,7 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from tui.cli.argument_types import seconds, writable_directory, writable_file
+from tui.cli.argument_types import seconds, whole_number, writable_directory, writable_file
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.options import (
     ARCHITECTURE_HELP,
@@ -225,20 +225,14 @@ def seed_range(text: str) -> range:
 def parse_cluster_size(text: str) -> int:
     """Parse the number of simulated nodes."""
     least, most = NODES
-    if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
-        raise argparse.ArgumentTypeError(
-            f"invalid number of nodes {text!r}: must be a whole number from {least} to {most}"
-        )
-    return int(text)
+    return whole_number(
+        text, least, most, "number of nodes", f"a whole number from {least} to {most}"
+    )
 
 
 def room_count(text: str) -> int:
     """Parse the number of simulated rooms."""
-    if not (text.isascii() and text.isdigit() and int(text) <= ROOMS_MAX):
-        raise argparse.ArgumentTypeError(
-            f"invalid number of rooms {text!r}: must be between 0 and {ROOMS_MAX:,}"
-        )
-    return int(text)
+    return whole_number(text, 0, ROOMS_MAX, "number of rooms", f"between 0 and {ROOMS_MAX:,}")
 
 
 def speed(text: str) -> float:
@@ -250,11 +244,7 @@ def speed(text: str) -> float:
 
 def jobs(text: str) -> int:
     """Parse the number of worker processes."""
-    if not (text.isascii() and text.isdigit() and 1 <= int(text) <= 256):
-        raise argparse.ArgumentTypeError(
-            f"invalid number of processes {text!r}: must be between 1 and 256"
-        )
-    return int(text)
+    return whole_number(text, 1, 256, "number of processes", "between 1 and 256")
 
 
 def numbers(text: str) -> tuple[int, ...]:

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from cluster.input_limits import parse_json
 from tui.terminal import strip_control_bytes
-
-if TYPE_CHECKING:
-    pass
 
 
 class KvResponse(NamedTuple):
