@@ -14,13 +14,12 @@ from __future__ import annotations
 from typing import Final
 
 from tui.draw.frame import Frame
-from tui.draw.panel import fit
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.chrome.footer import FooterPart, footer, paint_footer
+from tui.screens.chrome.footer import paint_footer
 from tui.screens.chrome.indicator import indicator, paint_indicator
 from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
-from tui.screens.chrome.prompt import paint_input, paint_typing
+from tui.screens.chrome.prompt import paint_input
 from tui.screens.chrome.source_labels import (
     SourceLabel,
     fit_labels,
@@ -30,19 +29,11 @@ from tui.screens.chrome.source_labels import (
 )
 from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_title, tabs_width
 from tui.screens.chrome.timeline import (
-    LAST_US,
-    SPAN_MIN,
-    mark_weight,
     paint_last_minutes,
     paint_time_line,
 )
 from tui.screens.chrome.verdict_bar import paint_verdict
 from tui.view.format import StatusLine
-
-__all__ = [
-    "FOOT", "LAST_US", "SPAN_MIN", "TOP", "FooterPart", "body", "fit", "footer", "mark_weight",
-    "paint_chrome", "paint_last_minutes", "paint_time_line", "paint_typing",
-]  # fmt: skip
 
 TOP: Final = HEADER_ROWS
 FOOT: Final = 2

@@ -26,24 +26,8 @@ from tui.screens.glossary import (
     recovery,
     ring,
 )
-from tui.screens.glossary.entry import E, Explanation, Words, explain, meaning
-from tui.screens.glossary.figures import MOST, about_node
+from tui.screens.glossary.entry import E, Explanation
 from tui.status.state.system import reports
-
-__all__ = [
-    "CLOCK",
-    "EXPLANATIONS",
-    "MOST",
-    "E",
-    "Explanation",
-    "FoundWord",
-    "Words",
-    "about_node",
-    "current_value",
-    "explain",
-    "explained_words",
-    "meaning",
-]
 
 CLOCK: Final = E((), "The time of the event, by the clock of the node that reported it.")
 
