@@ -11,10 +11,10 @@ from cluster.compat.signatures import record_with_inserted_fields, stand_in
 from cluster.facts import OperationStarted
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ink_at, ink_index
+from tui.draw.panel import fit
 from tui.glyphs import SETS
 from tui.keys import Key, footer_label
 from tui.scene import Scene, clock, hue
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.parts import TONE_ROLE, filtered_lines, jump_to, matches_filter
 from tui.status.state.coverage import common_ring
 from tui.status.stories.trace_index import TraceIndex

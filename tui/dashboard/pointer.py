@@ -109,7 +109,7 @@ class Pointer:
         """Draw the explanation of the link that has the keyboard focus. If no link has the focus,
         explain the focused glossary term.
         """
-        from tui.screens.glossary import explain
+        from tui.screens.glossary.entry import explain
         from tui.screens.sheets import explanation  # This import is too slow for the first frame.
 
         if self._scene is None:

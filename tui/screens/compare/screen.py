@@ -22,13 +22,14 @@ from cluster.experiments.compare.results import (
 )
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_chip, paint_panel
 from tui.draw.sparkline import stacked_bar
 from tui.glyphs import SETS
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import fit, paint_chrome
-from tui.screens.glossary import explained_words, meaning
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.glossary import explained_words
+from tui.screens.glossary.entry import meaning
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.system import engine_info
 

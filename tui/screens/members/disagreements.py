@@ -5,12 +5,11 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from tui.draw.frame import Frame, Jump
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.draw.sparkline import paint_spark, spark
 from tui.draw.stretch import Slots, history_slots, stretched
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import visible_names
 from tui.status.state.agreement import agreement

@@ -8,11 +8,11 @@ from cluster.facts import (
     MemberChanged,
 )
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.chrome.painter import paint_chrome
 from tui.screens.messages.sequence_panel import paste_with_hits
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel

@@ -31,9 +31,9 @@ from cluster.facts import (
 from cluster.values.members import MemberState, NodeId
 from tui.draw.axis import CutTimeAxis, StepAxis, cut_time_axis
 from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
+from tui.draw.panel import fit
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import FAMILY_ROLES
 from tui.status.stories.story import SideMessage, Story, StoryStep

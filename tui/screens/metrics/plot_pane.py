@@ -25,10 +25,9 @@ from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS, Glyphs, GlyphSet
 from tui.scene import Scene, clock
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.wrapping import wrap
 from tui.view.model import TimelineMark
 

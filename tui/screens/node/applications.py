@@ -6,11 +6,11 @@ from typing import Final, NamedTuple
 
 from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.draw.frame import APPLICATION, Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.chrome.painter import paint_chrome
 from tui.screens.node.screen import subject
 from tui.screens.panels.parts import MAILBOX_LONG
 from tui.screens.panels.wrapping import wrap

@@ -10,9 +10,8 @@ from cluster.facts import SuspicionEvidence
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.members import MemberState
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.forecast import profile_of
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label

@@ -10,10 +10,9 @@ from typing import Final
 
 from cluster.values.members import MemberState
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.members_table import LATE_US
 from tui.screens.panels.parts import state_glyph

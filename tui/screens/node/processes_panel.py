@@ -9,8 +9,7 @@ from typing import Final
 
 from cluster.values.snapshot import ProcessRow
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
-from tui.screens.chrome.painter import fit
+from tui.draw.panel import Box, fit, paint_panel
 from tui.screens.panels.parts import MAILBOX_LONG
 from tui.view.format import short_number, size
 

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.chrome.painter import paint_chrome
 from tui.screens.node.data_panel import (
     Field,
     data_fields,

@@ -7,10 +7,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting
+from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, clock
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.parts import filtered_lines, jump_to
 from tui.status.text.event_rows import EventRow, merge_lines
 from tui.view.memo import Memo

@@ -12,10 +12,9 @@ from msgspec import Struct
 
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting
+from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.parts import state_glyph
 from tui.status.state.agreement import Agreement
 from tui.view.format import age, counted, listed

@@ -7,10 +7,9 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import followed_master
 from tui.screens.panels.parts import paint_master_mark, state_glyph

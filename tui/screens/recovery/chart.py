@@ -20,11 +20,10 @@ from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, Jump
-from tui.draw.panel import Box, first_fitting
+from tui.draw.panel import Box, first_fitting, fit
 from tui.draw.sparkline import spark
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,

@@ -20,12 +20,11 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.frame import Button, Frame, Jump
-from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_chip, paint_panel
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered, start_target
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.chrome.painter import fit
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,

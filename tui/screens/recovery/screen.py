@@ -12,11 +12,11 @@ from typing import Final
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.observed import NodeRecovery
 from tui.draw.frame import Frame, Jump
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.recovery import paint_measured, shown_recovery
 from tui.screens.panels.claims import NO_WRITE_LOST, MeasuredClaim, claims

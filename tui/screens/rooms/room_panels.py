@@ -8,11 +8,10 @@ from typing import Final
 
 from cluster.facts import Fact, RoomExited
 from tui.draw.frame import ROOM, Frame, StyledText
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.fold.fold import describe_fact
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
-from tui.screens.chrome.painter import fit
 from tui.screens.panels.parts import TONE_ROLE, matches_filter
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.room_lanes import home_of, moving_now

@@ -12,11 +12,11 @@ from msgspec import Struct
 
 from cluster.values.members import NodeId
 from tui.draw.frame import ROOM, Frame, Ink, StyledText, ink_index
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import fit, paint_chrome
+from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.nodes import paint_nodes_screen
 from tui.screens.observed.processes import paint_processes_screen

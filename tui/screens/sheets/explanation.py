@@ -16,7 +16,9 @@ from tui.draw.panel import fit
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
-from tui.screens.glossary import CLOCK, Explanation, about_node, explain, explained_words
+from tui.screens.glossary import CLOCK, Explanation, explained_words
+from tui.screens.glossary.entry import explain
+from tui.screens.glossary.figures import about_node
 from tui.screens.sheets.sheet import paint_sheet, paragraph
 from tui.view.text_width import by_column
 
