@@ -1,6 +1,6 @@
 """The history of one run: client operations, leadership periods and final values.
 
-Both simulated clients (`cluster.sim.clients.keys`) and real clients (`cluster.lab.quiz_load`) record a
+Both simulated clients (`cluster.sim.clients`) and real clients (`cluster.lab.quiz_load`) record a
 history, and `cluster.analysis.measures` checks it. Times are in microseconds on the clients' clock.
 One operation precedes another only if it ended before the other began (Herlihy and Wing,
 "Linearizability", 1990).

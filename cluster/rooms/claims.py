@@ -74,10 +74,6 @@ class ReceivedRoom(Struct, frozen=True):
     giver: NodeId
 
 
-def _empty_queue() -> deque[QueuedMessage]:
-    return deque()
-
-
 class RoomClaim(Struct):
     """The state of this node's attempt to become the owner of a room."""
 
@@ -94,7 +90,7 @@ class RoomClaim(Struct):
     """Whether the claim is waiting for one of the `claims_parallel` slots."""
     trouble: str = ""
     """Reason that the last attempt failed."""
-    queue: deque[QueuedMessage] = field(default_factory=_empty_queue)
+    queue: deque[QueuedMessage] = field(default_factory=deque)
     givers: list[ReceivedRoom] = []
     heir: Any = None
     """The state that a crashed process left, for rooms with `keep="heir"`."""
@@ -192,8 +188,8 @@ class RoomClaims:
             self._enqueue(claim)
             return
         self._active.add(claim.name)
-        claim.number += 1
         if claim.direct and len(claim.givers) == 1:
+            claim.number += 1
             claim.direct = False
             self._merge_and_write(claim, EMPTY)
         else:
@@ -212,6 +208,7 @@ class RoomClaims:
         return sum(self.open[name].step != "bringing" for name in self._active)
 
     def _read_record(self, claim: RoomClaim) -> None:
+        claim.number += 1
         claim.step = "reading"
         on_response = partial(self._on_record_read, claim, claim.number)
         self._runner.store(GetRequest(room_key(claim.name)), on_response)
@@ -344,7 +341,6 @@ class RoomClaims:
         claim = self.open.get(name)
         if claim is not None and claim.step == "bringing":
             claim.denied = token
-            claim.number += 1
             self._read_record(claim)
 
     def on_handoff(self, given: ReceivedRoom) -> None:
@@ -353,7 +349,6 @@ class RoomClaims:
         claim = self.open.get(name)
         self.start(name, "moved", given=given)
         if claim is not None and claim.step == "bringing":
-            claim.number += 1
             self._read_record(claim)
 
     # --- writing the claim ----------------------------------------------------------------------
@@ -721,7 +716,6 @@ class RoomClaims:
             if home not in (self._out.name, None) and claim.name not in self._runner.running:
                 self.drop(claim, misdirected(home))
             elif claim.step == "bringing" and claim.due <= now:
-                claim.number += 1
                 self._read_record(claim)
             elif claim.step == "waiting" and claim.due <= now:
                 self._enqueue(claim)

@@ -50,10 +50,6 @@ class WaitingReply(Struct, frozen=True):
     at: int
 
 
-def _empty_queue() -> deque[QueuedMessage]:
-    return deque()
-
-
 class PendingCallbacks(Struct):
     """The callbacks that a user-defined room is waiting to run, such as due reminders. Messages in
     the room's mailbox aren't included.
@@ -105,7 +101,7 @@ class RoomProcess(Struct):
     events: list[bytes] = []
     """Events to publish after the next checkpoint."""
     events_under_way: list[bytes] = []
-    queue: deque[QueuedMessage] = field(default_factory=_empty_queue)
+    queue: deque[QueuedMessage] = field(default_factory=deque)
     """Messages that haven't been handled yet, for example because the room is starting or moving.
     """
     floor: int = 0

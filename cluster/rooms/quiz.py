@@ -3,13 +3,6 @@
 Messages are JSON objects with one key. They are idempotent, so a client that gets no reply can
 retry. A player joins only once, a question is asked only once per number (the numbers must
 increase), and each player's answer to a question is counted only once.
-
-Counts are G-Counters (Shapiro et al., "A comprehensive study of Convergent and Commutative
-Replicated Data Types", 2011, section 3.1.1). Each process of the room increments its own entry. A
-merge takes the maximum of each entry and clients see the sum, so the scores after a network
-partition include both sides. The room must keep an entry for every process that ever counted,
-because a later merge can still bring a higher value. The limits in this module apply to one
-process, so a merge of two full rooms can exceed them.
 """
 
 from __future__ import annotations

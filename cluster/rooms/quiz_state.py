@@ -1,4 +1,12 @@
-"""The state of a quiz room, with its merge function and its encoding."""
+"""The state of a quiz room, with its merge function and its encoding.
+
+Counts are G-Counters (Shapiro et al., "A comprehensive study of Convergent and Commutative
+Replicated Data Types", 2011, section 3.1.1). Each process of the room increments its own entry. A
+merge takes the maximum of each entry and clients see the sum, so the scores after a network
+partition include both sides. The room must keep an entry for every process that ever counted,
+because a later merge can still bring a higher value. The limits in `quiz` apply to one
+process, so a merge of two full rooms can exceed them.
+"""
 
 from __future__ import annotations
 

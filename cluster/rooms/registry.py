@@ -63,17 +63,12 @@ class RoomHomes:
         return self._cache[partition]
 
     def _first_usable(self, partition: int) -> NodeId | None:
-        owners = self._placement.ring.owners[partition]
-        for name in owners:
+        ring = self._placement.ring
+        for name in ring.owners[partition]:
             if name == self._members.me or self.reachable(name):
                 return name
-        fallbacks = (
-            self._placement.ring.ranking(partition) if self._placement.uses_fallbacks else ()
-        )
-        for name in fallbacks:
-            if name == self._members.me or self.reachable(name):
-                return name
-        return None
+        fallbacks = ring.ranking(partition) if self._placement.uses_fallbacks else ()
+        return next((n for n in fallbacks if n == self._members.me or self.reachable(n)), None)
 
     def reachable(self, name: NodeId) -> bool:
         """Return whether the named member is alive or only suspect."""

@@ -1,14 +1,12 @@
-"""Route calls to rooms, and dispatch all room-related inputs of a node.
+"""Route calls to rooms, and collect the list of rooms from all members.
 
 A client can send a call to any node. `RoomRouter` computes the room's home node (see `registry`)
 and forwards the call there in one hop. A node that isn't the home responds with the node that it
 considers the home. A call that is known not to have been applied is forwarded again. A call that
 might have been applied is resent only if it is idempotent (`RoomRequest.again`), and otherwise
-fails with an unknown outcome. All attempts have the same identity (see `call_receipts`). Each call carries the highest known token of its room, so that a
-process that has been replaced without noticing does no work.
-
-`RoomService` dispatches messages, timers and record changes. `claims` starts a room on this node,
-`runner` runs and supervises it, and `handoff` moves it to another node.
+fails with an unknown outcome. All attempts have the same identity (see `call_receipts`). Each call
+carries the highest known token of its room, so that a process that has been replaced without
+noticing does no work.
 """
 
 from __future__ import annotations

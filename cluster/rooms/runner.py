@@ -58,22 +58,6 @@ from cluster.values.rooms import (
 from cluster.values.snapshot import RoomCounts
 from cluster.values.versions import Context, join_contexts
 
-# Supervision decides which rooms are restarted after a crash, and when to stop restarting a room.
-#
-# As in Erlang, each node has a tree of two supervisors. Level 1 supervises all rooms, and level 2
-# supervises level 1. Each level tolerates a number of restarts per time window, counted over all
-# its children: "if more than MaxR number of restarts occur in the last MaxT seconds, the supervisor
-# terminates all the child processes and then itself" (Erlang/OTP, supervisor(3), "Maximum Restart
-# Intensity"). The fourth crash of any rooms within 5 seconds therefore stops all rooms on the node,
-# and level 2 restarts level 1 with all its children and an empty window.
-#
-# When level 2 also exceeds its limit, OTP stops the application and the node. Here, the room is
-# marked as failed instead (`Checkpoint.failed`) and the node keeps running. A room moves when its
-# node dies, so a room that always crashes would otherwise stop every node in turn.
-#
-# The supervisors count only the crashes of built-in rooms. For user-defined rooms, see
-# `quarantine`.
-
 
 class CallNumbers:
     """A sequence of identifiers for pending calls and queries, which are unique until the node

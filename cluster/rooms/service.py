@@ -1,4 +1,8 @@
-"""The room subsystem of a node."""
+"""Dispatch the room-related messages, timers and record changes of a node.
+
+`router` forwards a call to the room's home, `claims` starts the room there, `runner` runs it,
+`supervisor` decides whether it restarts after a crash, and `handoff` moves it to another node.
+"""
 
 from __future__ import annotations
 

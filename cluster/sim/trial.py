@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -255,13 +256,8 @@ class LivenessPhase:
         """Send all reads concurrently, and return the responses that arrive before the timeout."""
         world = self._cluster.world
         responses: dict[Place, Response | None] = {}
-
-        def ask(target: Place) -> None:
-            request = GetRequest(target[1].encode())
-            world.ask(target[0], request, lambda response: responses.update({target: response}))
-
-        for target in pending:
-            ask(target)
+        for name, key in pending:
+            world.ask(name, GetRequest(key.encode()), partial(responses.__setitem__, (name, key)))
         world.until(lambda: len(responses) == len(pending), self._bounds.answered_within_us)
         return responses
 
@@ -543,13 +539,11 @@ def first_difference(
     block = next((i for i, (a, b) in pairs if a != b), min(len(first.marks), len(second.marks)))
     journal_order = replace(order, between=(block * 1_000, (block + 1) * 1_000))
     journals = (again[0](journal_order).journal, again[1](journal_order).journal)
+    digests = (first.result.digest, second.result.digest)
     for offset, (a, b) in enumerate(zip(*journals, strict=False)):
         if a != b:
-            return RunDifference(
-                (first.result.digest, second.result.digest), block * 1_000 + offset + 1, (a, b)
-            )
+            return RunDifference(digests, block * 1_000 + offset + 1, (a, b))
     explanation = "the inputs are the same, but the effects or the disk contents differ"
-    digests = (first.result.digest, second.result.digest)
     return RunDifference(digests, (block + 1) * 1_000, (explanation, explanation))
 
 

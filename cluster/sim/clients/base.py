@@ -1,4 +1,13 @@
-"""The retries and timeouts that all simulated clients share."""
+"""The base class of simulated clients, which retry each operation and record its outcome.
+
+`Clients` implements retries and timeouts, and a subclass defines the workload: see `keys`, `rooms`,
+`quiz` and `cluster.experiments.compare.schedules`. A workload runs on any implementation of `Nodes`,
+whether simulated or real. `public` replaces the retries with those of the public client.
+
+An operation's outcome is `ok` if any attempt was acknowledged, `failed` if every attempt was
+definitely rejected, and `maybe` otherwise. An acknowledgement counts even if it arrives after the
+client timed out. The invariants read the same log to check that the responses are correct.
+"""
 
 from __future__ import annotations
 

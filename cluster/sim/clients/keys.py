@@ -1,14 +1,4 @@
-"""Simulated clients, which retry each operation on different nodes and record its outcome.
-
-`Clients` implements retries and timeouts, and a subclass defines the workload. `MixedClients` reads
-and writes keys, `room_clients` sends messages to rooms, and `cluster.experiments.compare.schedules`
-runs one workload on five architectures. A workload runs on any implementation of `Nodes`, whether
-simulated or real. `cluster.sim.clients.public` replaces the retries with those of the public client.
-
-An operation's outcome is `ok` if any attempt was acknowledged, `failed` if every attempt was
-definitely rejected, and `maybe` otherwise. An acknowledgement counts even if it arrives after the
-client timed out. The invariants read the same log to check that the responses are correct.
-"""
+"""Simulated clients that read and write keys, and the export of their history."""
 
 from __future__ import annotations
 
@@ -38,8 +28,6 @@ from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
 from cluster.values.typed_records import typed
 from cluster.values.versions import EMPTY, Context, Versions
-
-# --- key-value clients -----------------------------------------------------------------------------
 
 UPDATES: Final[frozenset[OperationKind]] = frozenset({"count", "add", "remove"})
 """Operations on counters and sets, which are not idempotent."""

@@ -1,4 +1,10 @@
-"""The workload of an interactive simulation."""
+"""The workload of an interactive simulation.
+
+The workload resembles `cluster.lab.quiz_load`: quiz answers are written to plain keys in an open
+loop at a steady rate, a few rooms are active, and totals are emitted four times per second. Keys
+are reused to bound memory. While the cluster is healthy, a periodic audit reads acknowledged
+answers back, and "none lost" refers only to those.
+"""
 
 from __future__ import annotations
 

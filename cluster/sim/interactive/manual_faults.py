@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final, cast
 
 from cluster.config import (
     MS,
 )
-from cluster.effects import Response
 from cluster.inputs import DrainCommand
 from cluster.sim.faults import Episode, EpisodeInjector
 from cluster.sim.interactive.commands import ManualFault, RejectionCode
@@ -75,11 +75,8 @@ class ManualFaults:
                 return self._apply_to_node(verb, act.subject)
 
     def _heal(self) -> str:
-        cuts = [e for e in self._faults.in_force() if e.kind in CUTS]
-        if not cuts:
+        if not self._end(CUTS):
             raise FaultRefusedError("no link is cut", "nothing-to-undo")
-        for episode in cuts:
-            self._faults.end(episode.number)
         return "healed all links"
 
     def _lose(self, percent: int) -> str:
@@ -87,7 +84,7 @@ class ManualFaults:
             raise FaultRefusedError(
                 f"packet loss must be between 0 and {LOST_PERCENT_MAX} %", "out-of-range"
             )
-        lossy = self._end_loss()
+        lossy = self._end({"loss"})
         if not percent:
             if not lossy:
                 raise FaultRefusedError("no packet loss is being injected", "nothing-to-undo")
@@ -96,13 +93,6 @@ class ManualFaults:
             self._begin("loss", name, amount=percent * 10)
         return f"packet loss is now {percent} %"
 
-    def _end_loss(self) -> bool:
-        """Stop the injected packet loss on all nodes, and return whether any was active."""
-        numbers = [e.number for e in self._faults.in_force() if e.kind == "loss"]
-        for number in numbers:
-            self._faults.end(number)
-        return bool(numbers)
-
     def _slow(self, name: str, late_ms: int) -> str:
         if name not in self._world.hosts:
             raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
@@ -110,7 +100,7 @@ class ManualFaults:
             raise FaultRefusedError(
                 f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
             )
-        slow = self._end(name, frozenset({"delay"}))
+        slow = self._end({"delay"}, name)
         if not late_ms:
             if not slow:
                 raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
@@ -131,24 +121,15 @@ class ManualFaults:
         self._begin("partition", *names)
         return f"partitioned {' '.join(names)} from the other nodes"
 
-    def _drain(self, name: str) -> str:
-        def on_response(response: Response | None) -> None:
-            """Ignore the response, because the node reports the progress of the drain in separate
-            events.
-            """
-
-        self._world.ask(name, DrainCommand(on=True), on_response)
-        return f"{name} is moving its partitions to other nodes"
-
     def _apply_to_node(self, verb: FaultOrder, name: str) -> str:
         host = self._world.host(name)
         if verb == "start":
             if host.node is not None:
                 raise FaultRefusedError(f"{name} is already running", "already-running")
-            self._end(name, HELD_DOWN)
+            self._end(HELD_DOWN, name)
             return f"restarted {name}"
         if verb == "isolate":
-            if self._end(name, frozenset({"isolate"})):
+            if self._end({"isolate"}, name):
                 return f"healed the links of {name}"
             self._begin("isolate", name)
             return f"cut the links of {name}"
@@ -162,11 +143,13 @@ class ManualFaults:
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
         if verb == "drain":
-            return self._drain(name)
+            # The node reports the progress of the drain in facts, so the response isn't needed.
+            self._world.ask(name, DrainCommand(on=True), lambda _response: None)
+            return f"{name} is moving its partitions to other nodes"
         if verb == "kill" or verb == "leave":
             self._begin(verb, name)
             return f"killed {name}" if verb == "kill" else f"{name} is leaving the cluster"
-        if self._end(name, frozenset({"pause"})):
+        if self._end({"pause"}, name):
             return f"resumed {name}"
         if verb == "resume":
             raise FaultRefusedError(f"{name} is not paused", "not-paused")
@@ -190,7 +173,7 @@ class ManualFaults:
     def _undo(self) -> str:
         while self._undo_stack:
             episode = self._undo_stack.pop()
-            if episode.kind == "loss" and self._end_loss():
+            if episode.kind == "loss" and self._end({"loss"}):
                 return "undid: loss"
             if self._faults.end(episode.number):
                 return f"undid: {episode.kind} {episode.subject}"
@@ -202,11 +185,12 @@ class ManualFaults:
         self._undo_stack = [*self._undo_stack, episode][-UNDO_MAX:]
         self._faults.begin(episode)
 
-    def _end(self, name: str, kinds: frozenset[LastingFault]) -> bool:
-        """Heal a node's active faults of the given kinds, and return whether there were any."""
-        numbers = [
-            e.number for e in self._faults.in_force() if e.subject == name and e.kind in kinds
-        ]
+    def _end(self, kinds: Container[LastingFault], name: str | None = None) -> bool:
+        """Heal the active faults of the given kinds on one node or, by default, on all nodes.
+        Return whether there were any.
+        """
+        active = self._faults.in_force()
+        numbers = [e.number for e in active if e.kind in kinds and name in (None, e.subject)]
         for number in numbers:
             self._faults.end(number)
         return bool(numbers)

@@ -7,11 +7,6 @@ snapshots. Before a manual fault, all events that are due in the same microsecon
 
 In a small cluster, the nodes join through the first node. In a large one, they start with a saved
 member list, as after a power failure, to avoid simulating a thousand joins.
-
-The workload resembles `cluster.lab.quiz_load`: quiz answers are written to plain keys in an open
-loop at a steady rate, a few rooms are active, and totals are emitted four times per second. Keys
-are reused to bound memory. While the cluster is healthy, a periodic audit reads acknowledged
-answers back, and "none lost" refers only to those.
 """
 
 from __future__ import annotations
@@ -72,8 +67,6 @@ from cluster.sim.schedules import draw_episodes
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
-
-# --- commands and manual faults -------------------------------------------------------------------
 
 STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
 """The rejection message for a fault or a step that is requested while a rewind is in progress."""

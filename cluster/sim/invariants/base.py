@@ -1,9 +1,9 @@
-"""Invariants that must hold in a simulated cluster under any faults.
+"""The base class and the limits for invariants, which must hold under any faults.
 
 Each invariant is a class that overrides the hooks it needs. Hooks are called for facts, disk writes
 and client responses, once per second, and for every key after all faults are healed. The first
 violation raises `InvariantBrokenError` and ends the simulation. To add an invariant, write the
-class and list it in `INVARIANTS`. The invariants for rooms are in `cluster.sim.invariants.rooms`.
+class and list it in `registry.INVARIANTS`. The invariants for rooms are in `rooms`.
 
 While the workload runs, the checks look only for impossible results. Missing data is checked at the
 end.
@@ -188,6 +188,3 @@ class Invariant:
 def covers(context: Context, other: Context) -> bool:
     """Return whether the version vector `context` includes every write in `other`."""
     return all(context.get(actor, 0) >= counter for actor, counter in other.items())
-
-
-# --- decoding typed values -------------------------------------------------------------------------

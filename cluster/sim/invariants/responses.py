@@ -79,7 +79,7 @@ class AnswerInvariant(Invariant):
                 )
             self.found.setdefault(op.number, where)
             if op.outcome == "failed":
-                self._check_not_rejected(op)
+                self._report_rejected(op)
             if len(versions.siblings) > 1:
                 self._check_concurrent(key, sibling, op, versions, where)
 
@@ -90,9 +90,9 @@ class AnswerInvariant(Invariant):
         for number in self.found:
             op = self.log.operations[number]
             if op.outcome == "failed":
-                self._check_not_rejected(op)
+                self._report_rejected(op)
 
-    def _check_not_rejected(self, op: KeyOperation) -> None:
+    def _report_rejected(self, op: KeyOperation) -> None:
         raise InvariantBrokenError(
             "outcome",
             f"write {op.number} of {op.key} was rejected, but {self.found[op.number]} shows "

@@ -323,8 +323,8 @@ class RoomPlacementInvariant:
         names: list[str] = [node.name for node in nodes]
         responses: dict[str, Response | None] = {}
         for name in names:
-            self._request_room_list(name, responses)
-        self._world.until(partial(_all_responded, names, responses), max(0, end - self._world.now))
+            self._world.ask(name, RoomsQuery(), partial(responses.__setitem__, name))
+        self._world.until(lambda: len(responses) == len(names), max(0, end - self._world.now))
         rooms_by_node: dict[str, list[tuple[str, str]]] = {}
         for name in names:
             room_list = responses.get(name)
@@ -344,16 +344,6 @@ class RoomPlacementInvariant:
             if listed.count(room) != 1:
                 return f"all nodes list {room} {listed.count(room)} times"
         return ""
-
-    def _request_room_list(self, name: str, responses: dict[str, Response | None]) -> None:
-        def on_response(response: Response | None) -> None:
-            responses[name] = response
-
-        self._world.ask(name, RoomsQuery(), on_response)
-
-
-def _all_responded(names: list[str], responses: dict[str, Response | None]) -> bool:
-    return len(responses) == len(names)
 
 
 def _describe_claims(nodes: list[Node], room: str) -> str:
