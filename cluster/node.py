@@ -523,7 +523,7 @@ class Node:
         if late_us > self.config.membership.stall_us:
             self._out.emit(StallNoticed(late_us))
         if late_us > self.config.rooms.doubt_us:
-            self.rooms.stalled()
+            self.rooms.on_pause()
         self.prober.tick()
 
     def _on_pulse_timer(self, _timer: TimerKey, _late: int) -> None:

@@ -210,7 +210,7 @@ class NodeReport(Struct):
                 corrupt_entries=self.corrupt_entries,
                 queue=sources.coordinator.policy.queued(),
                 delivered=out.delivered,
-                rooms=sources.rooms.tally(),
+                rooms=sources.rooms.take_counts(),
                 room_code=sources.rooms.code(),
                 topics=sources.topics.subscribers.tally(out.published, measured.missed),
                 bytes_by_kind=measured.bytes_by_kind,

@@ -52,14 +52,14 @@ class CodedWorld(simulator.World):
         """At once."""
         asked = self._pending_requests.pop(request, None)
         if asked is not None:
-            host.asked.discard(request)
+            host.open_requests.discard(request)
             asked[1](response)
 
     def _on_process_exit(self, host: Host, *, silent: bool) -> None:
         """What it was asked stays without an answer."""
-        for request in host.asked:
+        for request in host.open_requests:
             del self._pending_requests[request]
-        host.asked.clear()
+        host.open_requests.clear()
         super()._on_process_exit(host, silent=silent)
 
 

@@ -132,12 +132,12 @@ class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
         self.lines = lines
 
 
-def percent_decode(text: str, what: str) -> bytes:
+def percent_decode(text: str, part_name: str) -> bytes:
     """Percent-decode a part of a URL path. If the encoding is invalid, raise HttpError with the
     code "bad {what}".
     """
     if _BAD_ESCAPE.search(text):
-        code = f"bad {what}"  # verbatim
+        code = f"bad {part_name}"  # verbatim
         raise HttpError(
             400, code, "invalid percent-encoding: each % must be followed by two hexadecimal digits"
         )
@@ -148,24 +148,24 @@ def json_response(value: Any, status: int = 200) -> HttpResponse:
     return HttpResponse(status, msgspec.json.encode(value))
 
 
-def parse_flag(given: dict[str, str], name: str, meaning: str) -> bool:
+def parse_flag(parameters: dict[str, str], name: str, description: str) -> bool:
     """Parse a boolean query parameter, which must be 1 or 0 and defaults to 0."""
-    text = given.get(name, "0")
+    text = parameters.get(name, "0")
     if text not in ("0", "1"):
-        raise HttpError(400, "bad number", f"{name} must be 0, or 1 {meaning}")
+        raise HttpError(400, "bad number", f"{name} must be 0, or 1 {description}")
     return text == "1"
 
 
 def parse_choice(
-    given: dict[str, str], name: str, words: tuple[_Word, ...], default: _Word
+    parameters: dict[str, str], name: str, choices: tuple[_Word, ...], default: _Word
 ) -> _Word:
-    """Parse a query parameter whose value must be one of `words`."""
-    text = given.get(name, default)
-    for option in words:
+    """Parse a query parameter whose value must be one of `choices`."""
+    text = parameters.get(name, default)
+    for option in choices:
         if option == text:
             return option
     code = f"bad {name}"  # verbatim
-    raise HttpError(400, code, f"{name} must be one of {', '.join(words)}")
+    raise HttpError(400, code, f"{name} must be one of {', '.join(choices)}")
 
 
 Direction = Literal["both", "in", "out"]

@@ -78,9 +78,9 @@ HANGS: Final = "takes connections and does not answer"  # verbatim
 """The two ways in which a node's HTTP API fails. Facts store these values, so they never change."""
 
 
-def origin(window: str) -> str:
+def origin(address: str) -> str:
     """Return the URL scheme and authority for a node's HTTP address."""
-    return f"https://{window}" if is_tls_enabled() else f"http://{window}"
+    return f"https://{address}" if is_tls_enabled() else f"http://{address}"
 
 
 # --- clients --------------------------------------------------------------------------------------
@@ -102,8 +102,8 @@ class HttpApiError(Exception):
 class NodeRequests:
     """Base class with the requests of a node's HTTP API. Subclasses implement `send`."""
 
-    def __init__(self, window: Address) -> None:
-        self._address = window
+    def __init__(self, address: Address) -> None:
+        self._address = address
 
     async def send(
         self,
@@ -155,9 +155,9 @@ class NodeRequests:
         """
         await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
 
-    async def fault(self, kind: str, **what: object) -> tuple[str, ...]:
+    async def fault(self, kind: str, **fields: object) -> tuple[str, ...]:
         """Inject or heal a fault in the node's transport, and return the active faults."""
-        reply = await self._post_json("/fault", {"kind": kind, **what})
+        reply = await self._post_json("/fault", {"kind": kind, **fields})
         return tuple(reply.json()["in_force"])
 
     async def put(self, key: str, value: bytes, *, context: str = "", query: str = "") -> HttpReply:
@@ -180,7 +180,7 @@ class HttpApiClient(NodeRequests):
 
     def __init__(
         self,
-        window: Address,
+        address: Address,
         *,
         timeout_s: float = TIMEOUT_S,
         token: str | None = None,
@@ -189,7 +189,7 @@ class HttpApiClient(NodeRequests):
         """Create a client. `token` and `tls` default to the settings in the environment."""
         from cluster.client.async_transport import AsyncTransport
 
-        super().__init__(window)
+        super().__init__(address)
         self._transport = AsyncTransport(
             timeout_s,
             token=read_env_token() if token is None else token,

@@ -117,7 +117,7 @@ def describe_token(token: Token) -> TokenShown:
     return TokenShown(token.number, token.node, token.epoch)
 
 
-def describe_rooms(roll: ClusterRooms) -> RoomsShown:
+def describe_rooms(listing: ClusterRooms) -> RoomsShown:
     rooms = [
         RoomShown(
             room=row.room,
@@ -134,12 +134,12 @@ def describe_rooms(roll: ClusterRooms) -> RoomsShown:
             error=row.error or UNSET,
             detail=row.detail or UNSET,
         )
-        for node, row in roll.rooms
+        for node, row in listing.rooms
     ]
-    digest = rooms_digest(roll.rooms)
-    silent: list[str] = list(roll.silent)
-    unasked: list[str] = list(roll.unasked)
-    return RoomsShown(rooms, silent, digest, unasked, list(roll.removed), list(roll.heard))
+    digest = rooms_digest(listing.rooms)
+    silent: list[str] = list(listing.silent)
+    unasked: list[str] = list(listing.unasked)
+    return RoomsShown(rooms, silent, digest, unasked, list(listing.removed), list(listing.heard))
 
 
 def rooms_digest(rooms: Iterable[tuple[NodeId, RoomRow]]) -> str:

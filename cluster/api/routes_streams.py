@@ -76,9 +76,9 @@ class TopicFeeds:
         receive the same frame.
         """
 
-    def connect(self, topic: str, request: HttpRequest, framed: Frame | None = None) -> Upgrade:
+    def connect(self, topic: str, request: HttpRequest, encode: Frame | None = None) -> Upgrade:
         """Subscribe a client to a topic. Return the `Upgrade` that switches the connection to a
-        stream of messages. `framed` encodes each message.
+        stream of messages. `encode` encodes each message.
 
         With `?kept=1`, the stream starts with the messages that this node retains, so that a client
         can catch up after a failover.
@@ -89,11 +89,11 @@ class TopicFeeds:
             raise HttpError(full.status, full.error, full.detail)
 
         def feed(send: Send) -> Awaitable[None]:
-            return self._feed(send, topic, framed or topic_frame, kept=kept)
+            return self._feed(send, topic, encode or topic_frame, with_history=kept)
 
         return Upgrade(feed, lines=True)
 
-    async def _feed(self, send: Send, topic: str, framed: Frame, *, kept: bool) -> None:
+    async def _feed(self, send: Send, topic: str, encode: Frame, *, with_history: bool) -> None:
         self._count += 1
         try:
             # Check the limit again, because many clients can connect at once before any of them is
@@ -105,20 +105,22 @@ class TopicFeeds:
                 return
             try:
                 already_sent = (
-                    await self._send_history(send, topic, framed) if kept else set[_Identity]()
+                    await self._send_history(send, topic, encode)
+                    if with_history
+                    else set[_Identity]()
                 )
-                await self._forward_messages(listener, send, topic, framed, already_sent)
+                await self._forward_messages(listener, send, topic, encode, already_sent)
             finally:
                 listener.close()
         finally:
             self._count -= 1
 
-    async def _send_history(self, send: Send, topic: str, framed: Frame) -> set[_Identity]:
+    async def _send_history(self, send: Send, topic: str, encode: Frame) -> set[_Identity]:
         """Send the topic's retained messages, and return their identifiers."""
         response = await self._node.request(TopicQuery(topic))
         items = response.items if isinstance(response, TopicHistory) else ()
         for item in items:
-            await send(framed(item))
+            await send(encode(item))
         return set(map(_identity, items))
 
     async def _forward_messages(
@@ -126,7 +128,7 @@ class TopicFeeds:
         listener: TopicReader,
         send: Send,
         topic: str,
-        framed: Frame,
+        encode: Frame,
         already_sent: set[_Identity],
     ) -> None:
         """Forward new messages to a subscriber until the node stops. Skip the messages in
@@ -141,14 +143,14 @@ class TopicFeeds:
                     continue
                 if item.number:
                     already_sent.clear()
-                await send(self._frame(item, framed))
+                await send(self._frame(item, encode))
             if not items:
                 return
 
-    def _frame(self, item: BroadcastItem, framed: Frame) -> str:
+    def _frame(self, item: BroadcastItem, encode: Frame) -> str:
         latest = self._latest
-        if latest is None or latest[0] is not item or latest[1] is not framed:
-            latest = self._latest = (item, framed, framed(item))
+        if latest is None or latest[0] is not item or latest[1] is not encode:
+            latest = self._latest = (item, encode, encode(item))
         return latest[2]
 
 

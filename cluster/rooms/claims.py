@@ -70,15 +70,15 @@ class ReceivedRoom(Struct, frozen=True):
     acknowledgement.
     """
 
-    give: RoomHandoff
-    giver: NodeId
+    handoff: RoomHandoff
+    sender: NodeId
 
 
 class RoomClaim(Struct):
     """The state of this node's attempt to become the owner of a room."""
 
     name: str
-    why: StartReason
+    reason: StartReason
     began: int
     step: Literal["waiting", "reading", "bringing", "writing"] = "waiting"
     number: int = 0
@@ -88,19 +88,19 @@ class RoomClaim(Struct):
     """Time at which the claim is retried, or stops waiting for a handoff, in microseconds."""
     queued: bool = False
     """Whether the claim is waiting for one of the `claims_parallel` slots."""
-    trouble: str = ""
+    last_error: str = ""
     """Reason that the last attempt failed."""
     queue: deque[QueuedMessage] = field(default_factory=deque)
-    givers: list[ReceivedRoom] = []
-    heir: Any = None
+    handoffs: list[ReceivedRoom] = []
+    inherited_state: Any = None
     """The state that a crashed process left, for rooms with `keep="heir"`."""
-    asked_at: int = 0
+    recalled_at: int = 0
     """Time at which the holder of the last token was first asked to hand off the room."""
-    denied: Token = NO_TOKEN
+    stopped_token: Token = NO_TOKEN
     """Token whose holder has responded that it doesn't run the room."""
-    floor: int = 0
+    token_floor: int = 0
     """Highest token number that a caller has seen. The new token must be higher."""
-    direct: bool = False
+    skip_read: bool = False
     """Whether the claim started from a handoff, which contains the full state, so that the initial
     read can be skipped.
     """
@@ -120,10 +120,10 @@ class ClaimedRoom(Struct, frozen=True):
     behaviour: Behaviour[Any]
     newest: Checkpoint
     token: Token
-    over: Token
+    previous_token: Token
     state: Any
     context: Context
-    givers: tuple[ReceivedRoom, ...]
+    handoffs: tuple[ReceivedRoom, ...]
     """The handoffs that have been merged into `state`."""
     receipts: Receipts = ()
 
@@ -152,30 +152,34 @@ class RoomClaims:
     def start(
         self,
         name: str,
-        why: StartReason,
+        reason: StartReason,
         *,
         messages: tuple[QueuedMessage, ...] = (),
-        given: ReceivedRoom | None = None,
-        heir: Any = None,
-        floor: int = 0,
+        received: ReceivedRoom | None = None,
+        inherited_state: Any = None,
+        token_floor: int = 0,
     ) -> None:
         """Start acquiring ownership of a room for this node. If an attempt is already in progress,
         add the arguments to that attempt.
         """
         claim = self.open.get(name)
         if claim is None:
-            claim = self.open[name] = RoomClaim(name, why, self._out.now, heir=heir)
-            claim.direct = given is not None and not given.give.again
-        elif heir is not None:
-            claim.heir = heir
-        claim.floor = max(claim.floor, floor)
+            claim = self.open[name] = RoomClaim(
+                name, reason, self._out.now, inherited_state=inherited_state
+            )
+            claim.skip_read = received is not None and not received.handoff.again
+        elif inherited_state is not None:
+            claim.inherited_state = inherited_state
+        claim.token_floor = max(claim.token_floor, token_floor)
         for message in messages:
             if len(claim.queue) >= self._config.mailbox_max:
                 self._runner.refuse_full(message.caller, name)
             else:
                 claim.queue.append(message)
-        if given is not None and all(g.give.token != given.give.token for g in claim.givers):
-            claim.givers.append(given)
+        if received is not None and all(
+            g.handoff.token != received.handoff.token for g in claim.handoffs
+        ):
+            claim.handoffs.append(received)
         if claim.step == "waiting" and claim.due <= self._out.now:
             self._start_attempt(claim)
 
@@ -188,9 +192,9 @@ class RoomClaims:
             self._enqueue(claim)
             return
         self._active.add(claim.name)
-        if claim.direct and len(claim.givers) == 1:
+        if claim.skip_read and len(claim.handoffs) == 1:
             claim.number += 1
-            claim.direct = False
+            claim.skip_read = False
             self._merge_and_write(claim, EMPTY)
         else:
             self._read_record(claim)
@@ -203,7 +207,7 @@ class RoomClaims:
         count. Otherwise, two nodes could deadlock, because the sender might need this handoff to
         finish before it can send the others.
         """
-        if not claim.givers:
+        if not claim.handoffs:
             return len(self._active)
         return sum(self.open[name].step != "bringing" for name in self._active)
 
@@ -220,7 +224,7 @@ class RoomClaims:
 
     def _retry(self, claim: RoomClaim, reason: str = "") -> None:
         """Abandon the current attempt and schedule another with exponential backoff."""
-        claim.trouble = reason or claim.trouble
+        claim.last_error = reason or claim.last_error
         claim.tries += 1
         claim.number += 1
         claim.step = "waiting"
@@ -258,14 +262,14 @@ class RoomClaims:
 
     # --- reading the room's record --------------------------------------------------------------
 
-    def _is_stale(self, claim: RoomClaim, number: int) -> bool:
+    def _is_stale(self, claim: RoomClaim, attempt: int) -> bool:
         """Return whether an attempt to acquire a room is obsolete, because it was abandoned or a
-        newer attempt replaced it. `number` identifies the attempt.
+        newer attempt replaced it. `attempt` identifies the attempt.
         """
-        return claim.number != number or self.open.get(claim.name) is not claim
+        return claim.number != attempt or self.open.get(claim.name) is not claim
 
-    def _on_record_read(self, claim: RoomClaim, number: int, response: ClientResponse) -> None:
-        if self._is_stale(claim, number):
+    def _on_record_read(self, claim: RoomClaim, attempt: int, response: ClientResponse) -> None:
+        if self._is_stale(claim, attempt):
             return
         if not isinstance(response, ReadResponse):
             self._retry(claim, _failure_detail(response))
@@ -277,7 +281,7 @@ class RoomClaims:
         process = self._runner.running.get(claim.name)
         if self._must_recall(claim, highest, process):
             self._recall(claim, highest)
-        elif not (records or claim.givers or process) and not self._is_absence_conclusive(
+        elif not (records or claim.handoffs or process) and not self._is_absence_conclusive(
             claim, response
         ):
             reason = (
@@ -294,12 +298,14 @@ class RoomClaims:
         `deleted` is the causal context of the delete that closed the room. A handoff is discarded
         if that context covers all of its versions.
         """
-        for received in list(claim.givers):
-            handoff = received.give
+        for received in list(claim.handoffs):
+            handoff = received.handoff
             if handoff.context and join_contexts(deleted, handoff.context) == deleted:
-                claim.givers.remove(received)
+                claim.handoffs.remove(received)
                 ack = RoomHandoffAck(claim.name, handoff.token, NO_TOKEN)
-                self._out.send(received.giver, self._members.address(received.giver), "stream", ack)
+                self._out.send(
+                    received.sender, self._members.address(received.sender), "stream", ack
+                )
 
     def _is_absence_conclusive(self, claim: RoomClaim, response: ReadResponse) -> bool:
         """Return whether it is safe to conclude that a room doesn't exist. The caller has read the
@@ -315,17 +321,17 @@ class RoomClaims:
         return response.primaries > owners - min(config.data.write_quorum, owners)
 
     def _must_recall(self, claim: RoomClaim, highest: Token, process: RoomProcess | None) -> bool:
-        if highest.node in ("", self._out.name) or highest == claim.denied:
+        if highest.node in ("", self._out.name) or highest == claim.stopped_token:
             return False
         if process is not None and highest <= process.token:
             return False
-        handed_off = any(g.give.token == highest for g in claim.givers)
+        handed_off = any(g.handoff.token == highest for g in claim.handoffs)
         if handed_off or not self._runner.homes.might_be_running(highest):
             return False
         # If the holder is unreachable, claim the room anyway after `bring_us`. The fencing token
         # makes a second process harmless, and an unavailable room is worse.
-        claim.asked_at = claim.asked_at or self._out.now
-        return self._out.now - claim.asked_at < self._config.bring_us
+        claim.recalled_at = claim.recalled_at or self._out.now
+        return self._out.now - claim.recalled_at < self._config.bring_us
 
     def _recall(self, claim: RoomClaim, highest: Token) -> None:
         claim.step = "bringing"
@@ -340,14 +346,14 @@ class RoomClaims:
         """
         claim = self.open.get(name)
         if claim is not None and claim.step == "bringing":
-            claim.denied = token
+            claim.stopped_token = token
             self._read_record(claim)
 
-    def on_handoff(self, given: ReceivedRoom) -> None:
+    def on_handoff(self, received: ReceivedRoom) -> None:
         """Handle a room handoff from another node, whether or not this node requested it."""
-        name = given.give.room
+        name = received.handoff.room
         claim = self.open.get(name)
-        self.start(name, "moved", given=given)
+        self.start(name, "moved", received=received)
         if claim is not None and claim.step == "bringing":
             self._read_record(claim)
 
@@ -363,7 +369,7 @@ class RoomClaims:
         if process is not None:
             self._merge_into_running(claim, process, records, versions.context)
             return
-        if not claim.givers and all(record.failed for record in records):
+        if not claim.handoffs and all(record.failed for record in records):
             self._acknowledge_repeats(claim)
         newest = self._defining_record(claim, records, versions.context)
         if newest is None:
@@ -374,13 +380,13 @@ class RoomClaims:
             self.drop(claim, Refusal(400, "unknown behaviour", reason))
             return
         superseded = max(
-            [newest.token, *(c.token for c in records), *(g.give.token for g in claim.givers)]
+            [newest.token, *(c.token for c in records), *(g.handoff.token for g in claim.handoffs)]
         )
         context = versions.context
-        for received in claim.givers:
-            context = join_contexts(context, received.give.context)
-        token = self._next_token(claim.name, max(superseded, Token(claim.floor)))
-        givers = tuple(claim.givers)
+        for received in claim.handoffs:
+            context = join_contexts(context, received.handoff.context)
+        token = self._next_token(claim.name, max(superseded, Token(claim.token_floor)))
+        givers = tuple(claim.handoffs)
         receipts = self._initial_receipts(claim)
         claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, givers, receipts)
         if isinstance(behaviour, JsonBehaviour):
@@ -411,8 +417,8 @@ class RoomClaims:
     def _initial_receipts(self, claim: RoomClaim) -> Receipts:
         """Return the receipts of the states that a claim merges, and of its first `open` request."""
         receipts = claim.receipts
-        for received in claim.givers:
-            receipts = trim_receipts(join_receipts(receipts, received.give.receipts))
+        for received in claim.handoffs:
+            receipts = trim_receipts(join_receipts(receipts, received.handoff.receipts))
         opener = next((m.request for m in claim.queue if m.request.act == "open"), None)
         return receipts if opener is None else add_receipt(receipts, opener, self._out.now)
 
@@ -429,16 +435,16 @@ class RoomClaims:
             self._reject_quarantined(claim, newest, context)
             return None
         claim.revived = newest is not None and newest.failed
-        if claim.revived or (newest is None and not claim.givers):
+        if claim.revived or (newest is None and not claim.handoffs):
             self.user_rooms.failures.forget(claim.name)
-        for received in claim.givers:
-            handoff = received.give
+        for received in claim.handoffs:
+            handoff = received.handoff
             if newest is None or handoff.token >= newest.token:
                 newest = Checkpoint(
                     handoff.behaviour, handoff.keep, handoff.token, handoff.argument, None
                 )
         if newest is None and opener is not None:
-            claim.why = "opened"
+            claim.reason = "opened"
             newest = Checkpoint(opener.behaviour, opener.keep, NO_TOKEN, opener.message, None)
         if newest is None:
             reason = f"room {claim.name} was never opened, or has been closed"
@@ -483,10 +489,10 @@ class RoomClaims:
         token: Token,
     ) -> Any:
         blobs = [c.state for c in records if c.state is not None]
-        blobs += [g.give.state for g in claim.givers]
+        blobs += [g.handoff.state for g in claim.handoffs]
         states = [behaviour.restored(blob) for blob in blobs]
-        if claim.heir is not None:
-            states.append(claim.heir)
+        if claim.inherited_state is not None:
+            states.append(claim.inherited_state)
         if not states:
             callback_context = CallbackContext(self._out.now, claim.name, token.actor)
             return behaviour.init(newest.argument, callback_context).state
@@ -505,7 +511,11 @@ class RoomClaims:
         """Compute the first state of a user-defined room, and then record this node as the room's
         owner.
         """
-        blobs = [c.state for c in records] + [g.give.state for g in claim.givers] + [claim.heir]
+        blobs = (
+            [c.state for c in records]
+            + [g.handoff.state for g in claim.handoffs]
+            + [claim.inherited_state]
+        )
         states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
         if len(states) == 1:
             self._write_claim(claim, replace(claimed, state=states[0]))
@@ -529,9 +539,9 @@ class RoomClaims:
         self._start_waiting()
 
     def _on_first_state(
-        self, claim: RoomClaim, number: int, claimed: ClaimedRoom, result: JobResult
+        self, claim: RoomClaim, attempt: int, claimed: ClaimedRoom, result: JobResult
     ) -> None:
-        if self._is_stale(claim, number):
+        if self._is_stale(claim, attempt):
             return
         if result.state is not None:
             self._active.add(claim.name)
@@ -558,7 +568,7 @@ class RoomClaims:
         """
         assert process.pending is not None
         blobs = [process.state, *(c.state for c in records if c.token != process.token)]
-        blobs += [received.give.state for received in claim.givers]
+        blobs += [received.handoff.state for received in claim.handoffs]
         states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
         if len(states) == 1:
             return True
@@ -602,17 +612,17 @@ class RoomClaims:
     def _on_claim_written(
         self,
         claim: RoomClaim,
-        number: int,
+        attempt: int,
         claimed: ClaimedRoom,
         size: int,
         response: ClientResponse,
     ) -> None:
-        if self._is_stale(claim, number):
+        if self._is_stale(claim, attempt):
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             self._retry(claim, _failure_detail(response))
             return
-        if claim.floor >= claimed.token.number:
+        if claim.token_floor >= claimed.token.number:
             self._retry(claim)
             return
         out, now = self._out, self._out.now
@@ -624,31 +634,31 @@ class RoomClaims:
             argument=claimed.newest.argument,
             token=claimed.token,
             state=claimed.state,
-            safe=claimed.state,
+            saved_state=claimed.state,
             context=claimed.context,
             since=now,
             size=size,
             queue=claim.queue,
-            givers=[(g.giver, g.give.token, False) for g in claimed.givers],
+            handoffs=[(g.sender, g.handoff.token, False) for g in claimed.handoffs],
             calls=CallReceipts(claimed.receipts),
         )
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
-        process.taken = max([g.give.token for g in claimed.givers], default=NO_TOKEN)
+        process.handoff_token = max([g.handoff.token for g in claimed.handoffs], default=NO_TOKEN)
         self._runner.update_context(process, response)
         del self.open[claim.name]
         self._active.discard(claim.name)
         self._runner.running[claim.name] = process
-        out.emit(NameClaimed(claim.name, claimed.token, claimed.over))
+        out.emit(NameClaimed(claim.name, claimed.token, claimed.previous_token))
         kind, duration_us = claimed.behaviour.name, now - claim.began
         # The previous node seemed dead when the claim began, but it has since handed off the room.
-        reason = "moved" if claim.why == "died" and claimed.givers else claim.why
+        reason = "moved" if claim.reason == "died" and claimed.handoffs else claim.reason
         out.emit(RoomStarted(claim.name, kind, claimed.token, reason, size, duration_us))
-        self._runner.begin(process, made=claim.why == "opened", revived=claim.revived)
-        for late in claim.givers[len(claimed.givers) :]:
-            self.start(claim.name, "moved", given=late)  # This handoff arrived during the write.
+        self._runner.begin(process, created=claim.reason == "opened", revived=claim.revived)
+        for late in claim.handoffs[len(claimed.handoffs) :]:
+            self.start(claim.name, "moved", received=late)  # This handoff arrived during the write.
         if process.reread:
-            self._runner.on_rival(process)
+            self._runner.on_conflict(process)
         self._start_waiting()
 
     def _merge_into_running(
@@ -657,7 +667,7 @@ class RoomClaims:
         """Merge the states of a room's other instances into the instance that runs on this node. If
         necessary, this instance also takes a higher fencing token.
         """
-        if process.writing or process.status == "moving" or process.closer is not None:
+        if process.writing or process.status == "moving" or process.close_request is not None:
             self._retry(claim)
             return
         is_built_in = process.pending is None
@@ -674,25 +684,32 @@ class RoomClaims:
         for rival in rivals:
             if is_built_in and rival.state is not None:
                 process.merge_state(rival.state)
-        for received in claim.givers:
+        for received in claim.handoffs:
             if is_built_in:
-                process.merge_state(received.give.state)
-            process.context = join_contexts(process.context, received.give.context)
-            process.calls.merge(received.give.receipts)
-        process.reread, process.beyond = False, {}
+                process.merge_state(received.handoff.state)
+            process.context = join_contexts(process.context, received.handoff.context)
+            process.calls.merge(received.handoff.receipts)
+        process.reread, process.unmerged_context = False, {}
         # If this process was handed off, the receiver might still acknowledge it. A new token
         # distinguishes later changes from the state that was sent.
-        if rivals or claim.givers or process.given_at or process.floor >= process.token.number:
-            process.given_at = 0
-            loser = max([highest, *(g.give.token for g in claim.givers)], default=NO_TOKEN)
-            process.over = max(loser, process.token)
-            floor = Token(max(process.over.number, process.floor))
+        if (
+            rivals
+            or claim.handoffs
+            or process.handoff_at
+            or process.token_floor >= process.token.number
+        ):
+            process.handoff_at = 0
+            loser = max([highest, *(g.handoff.token for g in claim.handoffs)], default=NO_TOKEN)
+            process.previous_token = max(loser, process.token)
+            floor = Token(max(process.previous_token.number, process.token_floor))
             process.token = self._next_token(process.name, floor)
             process.stored = False
             if loser.number:
                 self._out.emit(NameWon(process.name, process.token, loser))
-            process.taken = max([g.give.token for g in claim.givers], default=process.taken)
-            process.givers += [(g.giver, g.give.token, True) for g in claim.givers]
+            process.handoff_token = max(
+                [g.handoff.token for g in claim.handoffs], default=process.handoff_token
+            )
+            process.handoffs += [(g.sender, g.handoff.token, True) for g in claim.handoffs]
         self._runner.set_timers(process)
         self._runner.resume(process)
         self._start_waiting()
@@ -709,7 +726,7 @@ class RoomClaims:
         cutoff = now - self._config.call_timeout_us + 5 * self._config.tick_us
         for claim in list(self.open.values()):
             for message in pop_expired(claim.queue, cutoff):
-                reason = claim.trouble or "its process has not started yet"
+                reason = claim.last_error or "its process has not started yet"
                 refusal = Refusal(503, "not started", f"not applied: {claim.name}: {reason}"[:256])
                 self._runner.respond(message.caller, refusal)
             home = self._runner.homes.home(claim.name)

@@ -59,7 +59,7 @@ class Handoffs:
         homes, own_name = self._runner.homes, self._out.name
         self._queued.clear()
         for process in self._runner.running.values():
-            home = homes.of(process.partition)
+            home = homes.partition_home(process.partition)
             if process.name in self._moving:
                 if home != process.to:
                     self._redirect(process, home)
@@ -100,7 +100,11 @@ class Handoffs:
             home = self._runner.homes.home(name)
             if process is None or home in (self._out.name, None):
                 del self._queued[name]
-            elif process.status != "moving" and process.stay_until <= now and not process.closer:
+            elif (
+                process.status != "moving"
+                and process.stay_until <= now
+                and not process.close_request
+            ):
                 del self._queued[name]
                 self._budget -= 1
                 self._begin(process, NodeId(home or ""))
@@ -108,7 +112,7 @@ class Handoffs:
 
     def _begin(self, process: RoomProcess, to: NodeId) -> None:
         process.status, process.to, process.since = "moving", to, self._out.now
-        process.given_at = 0
+        process.handoff_at = 0
         self._moving[process.name] = process
         if not process.writing:
             self._send_state(process)
@@ -117,20 +121,20 @@ class Handoffs:
         """Continue moving a room after its state has been saved, by sending the state to the new
         node.
         """
-        if process.status == "moving" and not process.given_at:
+        if process.status == "moving" and not process.handoff_at:
             self._send_state(process)
 
     def _send_state(self, process: RoomProcess) -> None:
         blob = process.blob()
-        if not process.given_at:
+        if not process.handoff_at:
             began = RoomMoveBegan(process.name, process.token, process.to, len(blob))
             self._out.emit(began)
-        again = process.given_at > 0
-        process.given_at = self._out.now
+        again = process.handoff_at > 0
+        process.handoff_at = self._out.now
         process.size = len(blob)
-        self.send(process, again=again)
+        self.send(process, is_retry=again)
 
-    def send(self, process: RoomProcess, *, again: bool) -> None:
+    def send(self, process: RoomProcess, *, is_retry: bool) -> None:
         handoff = RoomHandoff(
             process.name,
             process.behaviour.name,
@@ -139,7 +143,7 @@ class Handoffs:
             process.argument,
             process.blob(),
             process.context,
-            again,
+            is_retry,
             process.calls.receipts,
         )
         self._out.send(process.to, self._members.address(process.to), "stream", handoff)
@@ -207,6 +211,6 @@ class Handoffs:
         for process in list(self._moving.values()):
             if not self._runner.homes.reachable(process.to):
                 self._redirect(process, self._runner.homes.home(process.name))
-            elif process.given_at and now - process.given_at >= self._config.move_timeout_us:
+            elif process.handoff_at and now - process.handoff_at >= self._config.move_timeout_us:
                 self._send_state(process)
         return self.start_queued()

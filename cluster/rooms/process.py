@@ -75,7 +75,7 @@ class RoomProcess(Struct):
     argument: bytes
     token: Token
     state: Any
-    safe: Any
+    saved_state: Any
     """The last state that is known to be persisted. It is the same object as `state` if there are
     no unsaved changes.
     """
@@ -92,33 +92,33 @@ class RoomProcess(Struct):
     writing: bool = False
     stored: bool = True
     """Whether the current token has been written to the room's record."""
-    over: Token = NO_TOKEN
+    previous_token: Token = NO_TOKEN
     """The highest token that preceded this process's token."""
     waiting: list[WaitingReply] = []
     """Replies that are waiting for the next checkpoint."""
-    under_way: list[WaitingReply] = []
+    in_flight: list[WaitingReply] = []
     """Replies that are waiting for the checkpoint in progress."""
     events: list[bytes] = []
     """Events to publish after the next checkpoint."""
-    events_under_way: list[bytes] = []
+    events_in_flight: list[bytes] = []
     queue: deque[QueuedMessage] = field(default_factory=deque)
     """Messages that haven't been handled yet, for example because the room is starting or moving.
     """
-    floor: int = 0
+    token_floor: int = 0
     """Number of the highest token that has fenced off this process."""
-    givers: list[tuple[NodeId, Token, bool]] = []
+    handoffs: list[tuple[NodeId, Token, bool]] = []
     """Handoffs that were merged into this process and are acknowledged once it is persisted. Each
     entry has the sender, its token, and whether both processes were running at once.
     """
-    taken: Token = NO_TOKEN
+    handoff_token: Token = NO_TOKEN
     """Token of the last process that was handed off to this one."""
     watched_until: int = 0
     """Time until which the room is assumed to have subscribers."""
-    closer: QueuedMessage | None = None
+    close_request: QueuedMessage | None = None
     """The pending request to close the room, if any."""
-    words: set[str] = set()
+    timers: set[str] = set()
     """Names of the room's active timers."""
-    given_at: int = 0
+    handoff_at: int = 0
     """Time at which the state was last sent to the room's new node."""
     stay_until: int = 0
     """Earliest time for another move after a rejected handoff."""
@@ -129,7 +129,7 @@ class RoomProcess(Struct):
     """Whether the record must be read before the next checkpoint, because it might have versions
     that the state doesn't include.
     """
-    beyond: Context = {}
+    unmerged_context: Context = {}
     """Causal context of stored versions that `context` doesn't cover. Only closing the room
     replaces them.
     """
@@ -140,7 +140,7 @@ class RoomProcess(Struct):
 
     @property
     def dirty(self) -> bool:
-        is_changed = self.keep == "checkpoint" and self.state is not self.safe
+        is_changed = self.keep == "checkpoint" and self.state is not self.saved_state
         return is_changed or not self.stored or self.calls.must_save
 
     def needs_callback(self, request: RoomRequest) -> bool:
@@ -149,7 +149,7 @@ class RoomProcess(Struct):
 
     @property
     def load(self) -> int:
-        return len(self.queue) + len(self.waiting) + len(self.under_way)
+        return len(self.queue) + len(self.waiting) + len(self.in_flight)
 
     def callback_context(self, now: int) -> CallbackContext:
         return CallbackContext(now, self.name, self.token.actor)

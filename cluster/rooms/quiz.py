@@ -229,10 +229,10 @@ def _single_request(
     return requests[0]
 
 
-def _close_timer(question: QuizQuestion | None, moment: CallbackContext) -> RoomTimer:
+def _close_timer(question: QuizQuestion | None, context: CallbackContext) -> RoomTimer:
     if question is None or question.closed or question.closes_at < 0:
         return RoomTimer(CLOSE, -1)
-    return RoomTimer(CLOSE, max(question.closes_at - moment.now, 0))
+    return RoomTimer(CLOSE, max(question.closes_at - context.now, 0))
 
 
 def _is_full(state: Quiz, player: str) -> bool:
@@ -251,7 +251,7 @@ def _handle_join(state: Quiz, player: str) -> CallbackResult[Quiz]:
     return CallbackResult(after, _encode({"players": len(after.players)}))
 
 
-def _handle_ask(state: Quiz, ask: AskQuestion, moment: CallbackContext) -> CallbackResult[Quiz]:
+def _handle_ask(state: Quiz, ask: AskQuestion, context: CallbackContext) -> CallbackResult[Quiz]:
     if ask.right >= len(ask.choices):
         raise UnknownMessageError(
             f"the correct choice {ask.right} is out of range: there are {len(ask.choices)} "
@@ -262,29 +262,29 @@ def _handle_ask(state: Quiz, ask: AskQuestion, moment: CallbackContext) -> Callb
         return CallbackResult(state, _encode({"question": current.number}))
     question = QuizQuestion(
         number=ask.number,
-        actor=moment.actor,
+        actor=context.actor,
         closed=False,
         text=ask.question,
         choices=ask.choices,
         right=ask.right,
         points=ask.points,
-        closes_at=-1 if ask.closes_ms is None else moment.now + ask.closes_ms * 1_000,
+        closes_at=-1 if ask.closes_ms is None else context.now + ask.closes_ms * 1_000,
     )
     return CallbackResult(
         with_question(state, question),
         _encode({"question": ask.number}),
-        wakes=(_close_timer(question, moment),),
+        wakes=(_close_timer(question, context),),
         publish=(_encode({"asked": _question_view(question)}),),
     )
 
 
 def _handle_answer(
-    state: Quiz, answer: AnswerQuestion, moment: CallbackContext
+    state: Quiz, answer: AnswerQuestion, context: CallbackContext
 ) -> CallbackResult[Quiz]:
     player = answer.player
-    previous = state.given.get(answer.question, {}).get(player)
+    previous = state.answered.get(answer.question, {}).get(player)
     if previous is not None:
-        return CallbackResult(state, _answer_reply(previous, state.score(player), again=True))
+        return CallbackResult(state, _answer_reply(previous, state.score(player), is_repeat=True))
     question = state.question
     if question is None or question.closed or question.number != answer.question:
         return CallbackResult(state, _encode({"late": True}))
@@ -296,15 +296,15 @@ def _handle_answer(
     if _is_full(state, player):
         return _full_reply(state)
     right = answer.choice == question.right
-    after = with_answer(state, moment.actor, player, question, right)
+    after = with_answer(state, context.actor, player, question, right)
     event = {"answered": {"player": player, "answers": after.answers()}}
     return CallbackResult(
-        after, _answer_reply(right, after.score(player), again=False), publish=(_encode(event),)
+        after, _answer_reply(right, after.score(player), is_repeat=False), publish=(_encode(event),)
     )
 
 
-def _answer_reply(right: bool, score: int, *, again: bool) -> bytes:
-    return _encode({"right": right, "score": score, "again": again})
+def _answer_reply(correct: bool, score: int, *, is_repeat: bool) -> bytes:
+    return _encode({"right": correct, "score": score, "again": is_repeat})
 
 
 def _question_view(question: QuizQuestion) -> _QuestionView:

@@ -65,66 +65,66 @@ class Quiz(Struct, frozen=True):
     title: str = ""
     players: frozenset[str] = frozenset()
     question: QuizQuestion | None = None
-    ledgers: dict[str, ProcessCounts] = {}
+    counters: dict[str, ProcessCounts] = {}
     """Counters of each process, by actor."""
-    given: dict[int, dict[str, bool]] = {}
+    answered: dict[int, dict[str, bool]] = {}
     """Whether each player's answer was correct, for the last `REMEMBERED_QUESTIONS` questions by
     number.
     """
 
     def score(self, player: str) -> int:
-        return sum(ledger.scores.get(player, 0) for ledger in self.ledgers.values())
+        return sum(ledger.scores.get(player, 0) for ledger in self.counters.values())
 
     def scores(self) -> dict[str, int]:
         """Return the total points of each player who has any, sorted by descending score and then
         by name.
         """
         total: dict[str, int] = {}
-        for ledger in self.ledgers.values():
+        for ledger in self.counters.values():
             for player, points in ledger.scores.items():
                 total[player] = total.get(player, 0) + points
         return dict(sorted(total.items(), key=lambda entry: (-entry[1], entry[0])))
 
     def answers(self) -> int:
-        return sum(ledger.answers for ledger in self.ledgers.values())
+        return sum(ledger.answers for ledger in self.counters.values())
 
     def right(self) -> int:
-        return sum(ledger.right for ledger in self.ledgers.values())
+        return sum(ledger.right for ledger in self.counters.values())
 
     def cheers(self) -> int:
-        return sum(ledger.cheers for ledger in self.ledgers.values())
+        return sum(ledger.cheers for ledger in self.counters.values())
 
 
-def with_player(game: Quiz, player: str) -> Quiz:
-    return structs.replace(game, players=game.players | {player})
+def with_player(quiz: Quiz, player: str) -> Quiz:
+    return structs.replace(quiz, players=quiz.players | {player})
 
 
-def with_question(game: Quiz, question: QuizQuestion) -> Quiz:
-    given = _keep_latest({**game.given, question.number: game.given.get(question.number, {})})
-    return structs.replace(game, question=question, given=given)
+def with_question(quiz: Quiz, question: QuizQuestion) -> Quiz:
+    given = _keep_latest({**quiz.answered, question.number: quiz.answered.get(question.number, {})})
+    return structs.replace(quiz, question=question, answered=given)
 
 
-def with_answer(game: Quiz, actor: str, player: str, question: QuizQuestion, right: bool) -> Quiz:
+def with_answer(quiz: Quiz, actor: str, player: str, question: QuizQuestion, correct: bool) -> Quiz:
     """Return a copy of the quiz that includes one more answer. The answer is added to the counters
     of the process `actor`. A new player joins the quiz by answering.
     """
-    ledger = game.ledgers.get(actor, ProcessCounts())
+    ledger = quiz.counters.get(actor, ProcessCounts())
     scores = ledger.scores
-    if right:
+    if correct:
         scores = {**scores, player: scores.get(player, 0) + question.points}
-    ledger = ProcessCounts(ledger.answers + 1, ledger.right + right, ledger.cheers, scores)
-    results = {**game.given.get(question.number, {}), player: right}
+    ledger = ProcessCounts(ledger.answers + 1, ledger.right + correct, ledger.cheers, scores)
+    results = {**quiz.answered.get(question.number, {}), player: correct}
     return structs.replace(
-        with_player(game, player) if player not in game.players else game,
-        ledgers={**game.ledgers, actor: ledger},
-        given={**game.given, question.number: results},
+        with_player(quiz, player) if player not in quiz.players else quiz,
+        counters={**quiz.counters, actor: ledger},
+        answered={**quiz.answered, question.number: results},
     )
 
 
-def with_cheer(game: Quiz, actor: str) -> Quiz:
-    ledger = game.ledgers.get(actor, ProcessCounts())
+def with_cheer(quiz: Quiz, actor: str) -> Quiz:
+    ledger = quiz.counters.get(actor, ProcessCounts())
     ledger = structs.replace(ledger, cheers=ledger.cheers + 1)
-    return structs.replace(game, ledgers={**game.ledgers, actor: ledger})
+    return structs.replace(quiz, counters={**quiz.counters, actor: ledger})
 
 
 def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
@@ -135,12 +135,12 @@ def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
     """
     ledgers = {
         actor: _merge_counts(
-            a.ledgers.get(actor, ProcessCounts()), b.ledgers.get(actor, ProcessCounts())
+            a.counters.get(actor, ProcessCounts()), b.counters.get(actor, ProcessCounts())
         )
-        for actor in sorted({*a.ledgers, *b.ledgers})
+        for actor in sorted({*a.counters, *b.counters})
     }
-    given = {number: dict(results) for number, results in a.given.items()}
-    for number, results in b.given.items():
+    given = {number: dict(results) for number, results in a.answered.items()}
+    for number, results in b.answered.items():
         merged = given.setdefault(number, {})
         for player, right in results.items():
             merged[player] = merged.get(player, False) or right
@@ -148,8 +148,8 @@ def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
         title=max(a.title, b.title),
         players=a.players | b.players,
         question=_max_question(a.question, b.question),
-        ledgers=ledgers,
-        given=_keep_latest(given),
+        counters=ledgers,
+        answered=_keep_latest(given),
     )
 
 
@@ -169,11 +169,11 @@ def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
     )
 
 
-def _keep_latest(given: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
+def _keep_latest(answers: dict[int, dict[str, bool]]) -> dict[int, dict[str, bool]]:
     """Return the recorded answers for only the most recent questions. The questions are chosen by
     number, which keeps merges commutative.
     """
-    return {number: given[number] for number in sorted(given)[-REMEMBERED_QUESTIONS:]}
+    return {number: answers[number] for number in sorted(answers)[-REMEMBERED_QUESTIONS:]}
 
 
 class _PackedLedger(Struct, frozen=True, array_like=True):
@@ -198,11 +198,11 @@ _encoder: Final = msgspec.msgpack.Encoder()
 _decoder: Final = msgspec.msgpack.Decoder(_Packed)
 
 
-def encode_quiz(game: Quiz) -> bytes:
+def encode_quiz(quiz: Quiz) -> bytes:
     """Serialize a quiz deterministically. The result takes about the size of the player names plus
     5 bytes per score.
     """
-    names = tuple(sorted(game.players))
+    names = tuple(sorted(quiz.players))
     index_of = {name: index for index, name in enumerate(names)}
     ledgers = {
         actor: _PackedLedger(
@@ -211,16 +211,16 @@ def encode_quiz(game: Quiz) -> bytes:
             ledger.cheers,
             tuple(sorted((index_of[name], points) for name, points in ledger.scores.items())),
         )
-        for actor, ledger in sorted(game.ledgers.items())
+        for actor, ledger in sorted(quiz.counters.items())
     }
     given = {
         number: (
             _player_indexes(results, index_of, False),
             _player_indexes(results, index_of, True),
         )
-        for number, results in sorted(game.given.items())
+        for number, results in sorted(quiz.answered.items())
     }
-    return _encoder.encode(_Packed(game.title, names, game.question, ledgers, given))
+    return _encoder.encode(_Packed(quiz.title, names, quiz.question, ledgers, given))
 
 
 def _player_indexes(
@@ -238,7 +238,7 @@ def decode_quiz(blob: bytes) -> Quiz:
             title=packed.title,
             players=frozenset(names),
             question=packed.question,
-            ledgers={
+            counters={
                 actor: ProcessCounts(
                     ledger.answers,
                     ledger.right,
@@ -247,7 +247,7 @@ def decode_quiz(blob: bytes) -> Quiz:
                 )
                 for actor, ledger in packed.ledgers.items()
             },
-            given={
+            answered={
                 number: {names[index]: bool(right) for right in (0, 1) for index in results[right]}
                 for number, results in packed.given.items()
             },

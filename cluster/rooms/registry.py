@@ -52,9 +52,9 @@ class RoomHomes:
 
     def home(self, room: str) -> NodeId | None:
         """Return the node that should run the room, or None if no node is available."""
-        return self.of(self.partition(room))
+        return self.partition_home(self.partition(room))
 
-    def of(self, partition: int) -> NodeId | None:
+    def partition_home(self, partition: int) -> NodeId | None:
         if self._cached_view != self.view:
             self._cached_view = self.view
             self._cache.clear()

@@ -63,9 +63,9 @@ class OpenCall(Struct):
     hops: int = 0
     retry_at: int = 0
     """Time at which the call is routed again, or 0 while it is in flight."""
-    asked: bool = False
+    forwarded: bool = False
     """Whether the current attempt was sent to another node, which might have applied it."""
-    doubted: bool = False
+    maybe_applied: bool = False
     """Whether the call was resent after an attempt whose outcome is unknown."""
 
 
@@ -74,14 +74,14 @@ def _may_resend(request: RoomRequest) -> bool:
     return request.again or request.act in ("open", "close")
 
 
-class _Survey(Struct):
+class _ListQuery(Struct):
     """A pending query that collects the list of running rooms from all members."""
 
     request_id: RequestId
     due: int
-    silent: set[NodeId]
-    unasked: frozenset[NodeId]
-    heard: list[NodeId]
+    pending: set[NodeId]
+    skipped: frozenset[NodeId]
+    responders: list[NodeId]
     rows: list[tuple[NodeId, RoomRow]]
 
 
@@ -102,7 +102,7 @@ class RoomRouter:
         self._homes = homes
         self._runner = runner
         self._calls: dict[int, OpenCall] = {}
-        self._surveys: dict[int, _Survey] = {}
+        self._queries: dict[int, _ListQuery] = {}
         self._fences: dict[str, Token] = {}
         self.on_here: Callable[[Caller, RoomRequest, Token], None] = lambda _c, _r, _t: None
         """Callback that handles a call for a room whose home is this node."""
@@ -147,12 +147,12 @@ class RoomRouter:
         if request.write_id is None and home != self._out.name and _may_resend(request):
             write_id = derive_write_id(self._out.name, self._out.epoch, "room", number)
             request = call.request = replace(request, write_id=write_id)
-        if call.doubted and request.write_id is not None:
+        if call.maybe_applied and request.write_id is not None:
             request = replace(request, write_id=request.write_id.repeated(self._out.now - call.at))
         if home == self._out.name:
             self.on_here(Caller(number), request, fence)
             return
-        call.asked = True
+        call.forwarded = True
         body = RoomAsk(number, request, fence, min(call.hops, HOPS_MAX))
         self._out.send(home, self._members.address(home), "stream", body)
 
@@ -168,7 +168,7 @@ class RoomRouter:
             return
         del self._calls[number]
         if (
-            call.doubted
+            call.maybe_applied
             and isinstance(response, Refusal)
             and response.status not in INVALID_CALL_STATUSES
         ):
@@ -184,7 +184,7 @@ class RoomRouter:
         room, so it hasn't been applied.
         """
         call.hops += 1
-        call.asked = False
+        call.forwarded = False
         known = home == self._out.name or home in self._members.claims
         if known and home != call.sent_to and call.hops < HOPS_MAX:
             call.hint = home
@@ -203,8 +203,8 @@ class RoomRouter:
         """Handle the failure of the node that received a call. Retry if that is safe, and otherwise
         report an unknown outcome.
         """
-        if _may_resend(call.request) or not call.asked:
-            call.doubted = call.doubted or call.asked
+        if _may_resend(call.request) or not call.forwarded:
+            call.maybe_applied = call.maybe_applied or call.forwarded
             call.retry_at = self._out.now
             return
         del self._calls[number]
@@ -223,17 +223,17 @@ class RoomRouter:
                     self._route(number, call)
             elif call.sent_to != self._out.name and not self._homes.reachable(call.sent_to):
                 self._on_target_lost(number, call)
-        for survey in list(self._surveys.values()):
+        for query in list(self._queries.values()):
             # A member that has left runs no rooms. The query doesn't wait for a dead member but
             # reports it as silent, because no other node might list its rooms yet.
-            survey.silent = {n for n in survey.silent if self._members.state(n) in MAY_RUN_ROOMS}
-            if survey.due <= now or not any(map(self._homes.reachable, survey.silent)):
-                self._finish_survey(survey)
-        return bool(self._calls or self._surveys)
+            query.pending = {n for n in query.pending if self._members.state(n) in MAY_RUN_ROOMS}
+            if query.due <= now or not any(map(self._homes.reachable, query.pending)):
+                self._finish_query(query)
+        return bool(self._calls or self._queries)
 
     def _timeout_error(self, call: OpenCall) -> Refusal:
         seconds = self._config.call_timeout_us / 1e6
-        if call.asked or call.doubted or call.sent_to == self._out.name:
+        if call.forwarded or call.maybe_applied or call.sent_to == self._out.name:
             detail = f"the outcome is unknown: no response within {seconds:g} s"
             return Refusal(504, "unknown", detail)
         detail = (
@@ -244,7 +244,7 @@ class RoomRouter:
     # --- listing rooms --------------------------------------------------------------------------
 
     def list_cluster_rooms(self, request_id: RequestId) -> None:
-        if len(self._surveys) >= SURVEYS_MAX:
+        if len(self._queries) >= SURVEYS_MAX:
             detail = "too many requests for the room list are pending. Try again later"
             self._out.reply(request_id, Refusal(503, "overload", detail))
             return
@@ -253,33 +253,33 @@ class RoomRouter:
         unasked = frozenset(self._members.others(MemberState.DEAD)) - set(others)
         rows = [(self._out.name, row) for row in self.rows()]
         deadline = self._out.now + SURVEY_US
-        self._surveys[number] = survey = _Survey(
+        self._queries[number] = query = _ListQuery(
             request_id, deadline, set(others), unasked, [self._out.name], rows
         )
         for name in others:
             self._out.send(name, self._members.address(name), "stream", RoomListAsk(number))
         if not others:
-            self._finish_survey(survey)
+            self._finish_query(query)
 
     def on_room_list(self, number: int, rows: tuple[RoomRow, ...], sender: NodeId) -> None:
-        survey = self._surveys.get(number)
-        if survey is None or sender not in survey.silent:
+        query = self._queries.get(number)
+        if query is None or sender not in query.pending:
             return
-        survey.silent.discard(sender)
-        survey.heard.append(sender)
-        survey.rows += [(sender, row) for row in rows]
-        if not survey.silent:
-            self._finish_survey(survey)
+        query.pending.discard(sender)
+        query.responders.append(sender)
+        query.rows += [(sender, row) for row in rows]
+        if not query.pending:
+            self._finish_query(query)
 
-    def _finish_survey(self, survey: _Survey) -> None:
-        self._surveys = {n: entry for n, entry in self._surveys.items() if entry is not survey}
-        rows = sorted(survey.rows, key=lambda entry: (entry[1].room, entry[0]))
+    def _finish_query(self, query: _ListQuery) -> None:
+        self._queries = {n: entry for n, entry in self._queries.items() if entry is not query}
+        rows = sorted(query.rows, key=lambda entry: (entry[1].room, entry[0]))
         # A member that is considered dead might only be partitioned, and still run rooms for other
         # clients.
         state = self._members.state
-        unasked = [n for n in sorted(survey.unasked) if state(n) in MAY_RUN_ROOMS]
+        unasked = [n for n in sorted(query.skipped) if state(n) in MAY_RUN_ROOMS]
         removed = [n for n in sorted(self._members.claims) if state(n) is MemberState.REMOVED]
-        silent = tuple(sorted(survey.silent))
-        responders = tuple(sorted(survey.heard))
+        silent = tuple(sorted(query.pending))
+        responders = tuple(sorted(query.responders))
         listing = ClusterRooms(tuple(rows), silent, tuple(unasked), tuple(removed), responders)
-        self._out.reply(survey.request_id, listing)
+        self._out.reply(query.request_id, listing)

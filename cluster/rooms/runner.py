@@ -119,7 +119,7 @@ class RoomRunner:
         self.on_local: Callable[[int, RoomResponse | Refusal], None] = lambda _n, _r: None
         """Callback that receives the response to a call from this node."""
         self.on_crash: Callable[[RoomProcess, str], None] = lambda _p, _why: None
-        self.on_rival: Callable[[RoomProcess], None] = lambda _p: None
+        self.on_conflict: Callable[[RoomProcess], None] = lambda _p: None
         """Callback for a process that can't write because another process has claimed its name."""
         self.on_written: Callable[[RoomProcess], None] = lambda _p: None
         """Callback for a process whose checkpoint has finished, if no other write is in progress.
@@ -198,19 +198,19 @@ class RoomRunner:
                 self.run(process, process.queue.popleft())
         self.flush(process)
 
-    def begin(self, process: RoomProcess, *, made: bool, revived: bool = False) -> None:
-        """Start serving a room on this node. `made` is true for a new room, and `revived` for a
+    def begin(self, process: RoomProcess, *, created: bool, revived: bool = False) -> None:
+        """Start serving a room on this node. `created` is true for a new room, and `revived` for a
         failed room that was reopened.
         """
         self._acknowledge_handoffs(process)
         # Other nodes report their subscribers again within this time.
         process.watched_until = self._out.now + 2 * self.config.watch_us
         self.set_timers(process)
-        if made or revived:
+        if created or revived:
             openers = [message for message in process.queue if message.request.act == "open"]
             if openers:  # Otherwise, the `open` request has already timed out.
                 process.queue.remove(openers[0])
-                response = RoomResponse(b"", self._out.name, process.token, made, revived)
+                response = RoomResponse(b"", self._out.name, process.token, created, revived)
                 self.respond(openers[0].caller, response)
         self.resume(process)
 
@@ -232,11 +232,11 @@ class RoomRunner:
         """Send an acknowledgement to each node that handed off this room. The states from those
         nodes have been merged and persisted by now.
         """
-        for giver, token, twin in process.givers:
+        for giver, token, twin in process.handoffs:
             if giver in self._members.claims:
                 ack = RoomHandoffAck(process.name, token, process.token, merged_duplicate=twin)
                 self._out.send(giver, self._members.address(giver), "stream", ack)
-        process.givers.clear()
+        process.handoffs.clear()
 
     def run(self, process: RoomProcess, message: QueuedMessage) -> None:
         """Handle one message for a built-in room. This method also handles the requests to
@@ -247,7 +247,7 @@ class RoomRunner:
             if process.calls.has_applied(request):  # The room has been opened again since.
                 self.respond(message.caller, _REOPENED)
             else:
-                process.closer, process.status = message, "starting"
+                process.close_request, process.status = message, "starting"
                 self._close(process)
             return
         if not process.needs_callback(request):
@@ -301,10 +301,10 @@ class RoomRunner:
         for timer in step.wakes:
             key = ("room", process.name, timer.word)
             if timer.after_us < 0:
-                process.words.discard(timer.word)
+                process.timers.discard(timer.word)
                 self._out.cancel_timer(key)
             else:
-                process.words.add(timer.word)
+                process.timers.add(timer.word)
                 self._out.set_timer(key, self._out.now + timer.after_us)
         if process.watched_until > self._out.now:
             process.events += step.publish
@@ -317,21 +317,21 @@ class RoomRunner:
         for payload in events:
             self.on_publish(process.name, payload)
 
-    def timer(self, room: str, word: str) -> None:
+    def timer(self, room: str, timer_name: str) -> None:
         """Handle the expiry of a room's timer. The timer is ignored if the room isn't currently
         serving requests. This is safe because all timers are recreated before the room resumes.
         """
         process = self.running.get(room)
-        if process is None or process.status != "serving" or word not in process.words:
+        if process is None or process.status != "serving" or timer_name not in process.timers:
             return
-        process.words.discard(word)
+        process.timers.discard(timer_name)
         if process.pending is not None:
-            process.pending.reminders.setdefault(word, self._out.now)
+            process.pending.reminders.setdefault(timer_name, self._out.now)
             self.on_pending(process, process.pending)
             return
         try:
             result = process.behaviour.handle_info(
-                process.state, word, process.callback_context(self._out.now)
+                process.state, timer_name, process.callback_context(self._out.now)
             )
         except Exception as error:  # A bug in a behaviour crashes only its room.
             self.on_crash(process, _crash_message(error))
@@ -361,8 +361,8 @@ class RoomRunner:
             # rollback would lose changes that the other process has acknowledged.
             self._roll_back_oversized(process, len(blob))
             return
-        process.under_way, process.waiting = process.waiting, []
-        process.events_under_way, process.events = process.events, []
+        process.in_flight, process.waiting = process.waiting, []
+        process.events_in_flight, process.events = process.events, []
         process.writing = True
         state, stored = process.state, process.stored
         value = encode_checkpoint(process.record(blob))
@@ -382,7 +382,7 @@ class RoomRunner:
         )
         waiting, process.waiting = process.waiting, []
         process.events.clear()
-        process.state, process.calls = process.safe, CallReceipts(process.calls.saved)
+        process.state, process.calls = process.saved_state, CallReceipts(process.calls.saved)
         for waiter in waiting:
             self.respond(waiter.caller, Refusal(413, "room full", detail))
         self.set_timers(process)
@@ -394,8 +394,8 @@ class RoomRunner:
     ) -> None:
         token, size = written.token, written.size
         process.writing = False
-        waiters, process.under_way = process.under_way, []
-        events, process.events_under_way = process.events_under_way, []
+        waiters, process.in_flight = process.in_flight, []
+        events, process.events_in_flight = process.events_in_flight, []
         if self.running.get(process.name) is not process:
             for waiter in waiters:
                 self.respond(waiter.caller, UNKNOWN_OUTCOME)
@@ -406,25 +406,29 @@ class RoomRunner:
             self._on_checkpoint_failed(process, waiters, response)
         else:
             self._checkpoints += 1
-            process.safe, process.size, process.calls.saved = written.state, size, written.receipts
+            process.saved_state, process.size, process.calls.saved = (
+                written.state,
+                size,
+                written.receipts,
+            )
             self.update_context(process, response)
             process.tries = process.retry_at = 0
             if not written.stored and process.token == token:
                 process.stored = True
-                self._out.emit(NameClaimed(process.name, token, process.over))
+                self._out.emit(NameClaimed(process.name, token, process.previous_token))
                 self._acknowledge_handoffs(process)
             if self._out.may_trace():
                 fact = RoomCheckpointed(process.name, token, size, len(waiters))
                 self._out.emit(fact)
             self.publish(process, events)
             self._reply(process, waiters)
-            if process.closer is not None:
+            if process.close_request is not None:
                 self._close(process)
             elif process.reread:
-                self.on_rival(process)
+                self.on_conflict(process)
             elif process.dirty:
                 self.flush(process)
-        if process.closer is None and not process.writing:
+        if process.close_request is None and not process.writing:
             self.on_written(process)
 
     def _on_checkpoint_failed(
@@ -435,14 +439,16 @@ class RoomRunner:
         if isinstance(response, WriteResponse):
             self.update_context(process, response)
         if isinstance(response, Refusal) and response.status == 409:
-            process.floor = max(process.floor, read_fence(response.fence, response.detail))
+            process.token_floor = max(
+                process.token_floor, read_fence(response.fence, response.detail)
+            )
             process.reread = True
-            self.on_rival(process)
+            self.on_conflict(process)
         else:
             process.tries += 1
             pause = self.config.claim_retry_us << min(process.tries - 1, 4)
             process.retry_at = self._out.now + pause
-        if process.closer is not None:
+        if process.close_request is not None:
             self._close(process)
 
     def update_context(self, process: RoomProcess, response: WriteResponse) -> None:
@@ -455,33 +461,33 @@ class RoomRunner:
         if response.outcome == "ok" and response.siblings <= 1:
             process.context = response.context
         else:
-            process.beyond = join_contexts(process.beyond, response.context)
+            process.unmerged_context = join_contexts(process.unmerged_context, response.context)
             process.reread = True
 
-    def fence(self, process: RoomProcess, by: Token) -> None:
-        """Stop serving a room because another process holds the higher fencing token `by`. The room
+    def fence(self, process: RoomProcess, higher_token: Token) -> None:
+        """Stop serving a room because another process holds the higher fencing token `higher_token`. The room
         stays paused until the conflict is resolved.
         """
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
-            self._out.emit(NameFenced(process.name, process.token, by))
-            process.floor = max(process.floor, by.number)
+            self._out.emit(NameFenced(process.name, process.token, higher_token))
+            process.token_floor = max(process.token_floor, higher_token.number)
 
     def _close(self, process: RoomProcess) -> None:
         """Delete the room's record. Do nothing while a checkpoint is in progress, because that
         write would recreate the record.
         """
-        if process.writing or process.closer is None:
+        if process.writing or process.close_request is None:
             return
-        context = join_contexts(process.context, process.beyond)
-        receipts = add_receipt(process.calls.receipts, process.closer.request, self._out.now)
+        context = join_contexts(process.context, process.unmerged_context)
+        receipts = add_receipt(process.calls.receipts, process.close_request.request, self._out.now)
         delete = DeleteRequest(room_key(process.name), context, receipts=receipts)
         process.writing = True
         self.store(delete, partial(self._on_record_deleted, process))
 
     def _on_record_deleted(self, process: RoomProcess, response: ClientResponse) -> None:
         process.writing = False
-        message, process.closer = process.closer, None
+        message, process.close_request = process.close_request, None
         if message is None or self.running.get(process.name) is not process:
             return
         if isinstance(response, WriteResponse) and response.outcome == "ok":
@@ -503,22 +509,22 @@ class RoomRunner:
         # The record might be deleted or belong to another process, so the room needs a new claim
         # before it acknowledges anything else.
         fenced = read_fence(response.fence, response.detail) if isinstance(response, Refusal) else 0
-        process.floor = max(process.floor, process.token.number, fenced)
+        process.token_floor = max(process.token_floor, process.token.number, fenced)
         process.reread = True
-        self.on_rival(process)
+        self.on_conflict(process)
 
     # --- stopping a process ---------------------------------------------------------------------
 
-    def remove(self, process: RoomProcess, why: ExitReason, detail: str = "") -> None:
+    def remove(self, process: RoomProcess, reason: ExitReason, detail: str = "") -> None:
         """Stop a room's process and cancel its timers. Callers that are still waiting receive an
         error with an unknown outcome.
         """
         if self.running.get(process.name) is process:
             del self.running[process.name]
-        for timer_name in sorted(process.words):
+        for timer_name in sorted(process.timers):
             self._out.cancel_timer(("room", process.name, timer_name))
         process.status = "starting"
-        self._out.emit(RoomExited(process.name, process.token, why, detail))
+        self._out.emit(RoomExited(process.name, process.token, reason, detail))
         waiting, process.waiting = process.waiting, []
         for waiter in waiting:
             self.respond(waiter.caller, UNKNOWN_OUTCOME)
@@ -549,12 +555,12 @@ class RoomRunner:
                 for waiter in timed_out:
                     self.respond(waiter.caller, UNKNOWN_OUTCOME)
             if process.reread and not process.writing and process.retry_at <= now:
-                self.on_rival(process)
+                self.on_conflict(process)
             elif process.status == "serving":
                 self.flush(process)
         return busy
 
-    def tally(self, starting: int) -> RoomCounts:
+    def take_counts(self, starting: int) -> RoomCounts:
         """Return the room statistics for the periodic report, and reset the counters for the next
         interval.
         """

@@ -119,7 +119,7 @@ class RoomService:
         runner.on_late = lambda message: self._deliver_locally(
             message.caller, message.request, NO_TOKEN
         )
-        runner.on_rival = self._resolve_conflict
+        runner.on_conflict = self._resolve_conflict
         runner.on_written = self.handoffs.on_checkpoint_written
         runner.on_publish = lambda room, payload: topics.announce(room_topic(room), payload)
         runner.on_local = self.router.on_call_response
@@ -134,7 +134,7 @@ class RoomService:
         return self.runner.running
 
     @property
-    def possible(self) -> bool:
+    def supported(self) -> bool:
         """Whether the cluster's architecture supports rooms. Rooms require either replicas that
         merge their data or a single-node architecture.
         """
@@ -144,11 +144,11 @@ class RoomService:
 
     def boot(self) -> None:
         """Start scanning the disk for room records."""
-        if self.possible:
+        if self.supported:
             self._out.set_timer(SCAN, self._out.now)
 
-    def timer(self, words: TimerKey) -> None:
-        match words:
+    def timer(self, key: TimerKey) -> None:
+        match key:
             case ["tick"]:
                 self._ticking = False
                 self._tick()
@@ -228,7 +228,7 @@ class RoomService:
         for name, known in list(self.registry):
             if name in self.running or known.failed or name in self.claims.open:
                 continue
-            if self.homes.of(known.partition) == own_name:
+            if self.homes.partition_home(known.partition) == own_name:
                 self.claims.start(name, "died")
         self._schedule_tick()
 
@@ -254,7 +254,7 @@ class RoomService:
     # --- requests -------------------------------------------------------------------------------
 
     def request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
-        if not self.possible:
+        if not self.supported:
             kind = self._out.config.architecture.kind
             detail = (
                 f"the {kind} architecture doesn't support rooms, which require replicas that "
@@ -303,7 +303,7 @@ class RoomService:
                 self._fence_and_resolve(process, fence)
             self.runner.deliver(process, message)
         elif name in self.claims.open or self._has_capacity():
-            self.claims.start(name, "died", messages=(message,), floor=fence.number)
+            self.claims.start(name, "died", messages=(message,), token_floor=fence.number)
         else:
             capacity_detail = (
                 f"not applied: this node already runs the maximum of {self._config.rooms_max} rooms"
@@ -341,7 +341,7 @@ class RoomService:
         self._schedule_tick()
 
     def _on_remote_call(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
-        if not self.possible or self._members.leaving:
+        if not self.supported or self._members.leaving:
             self.runner.respond(caller, misdirected(None))
             return
         home = self.homes.home(request.room)
@@ -352,12 +352,12 @@ class RoomService:
 
     def _on_handoff(self, handoff: RoomHandoff, sender: NodeId) -> None:
         process = self.running.get(handoff.room)
-        if process is not None and process.taken == handoff.token and process.stored:
+        if process is not None and process.handoff_token == handoff.token and process.stored:
             ack = RoomHandoffAck(handoff.room, handoff.token, process.token, merged_duplicate=False)
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
         is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving
-        if not (self.possible and is_home):
+        if not (self.supported and is_home):
             reason = f"{self._out.name} does not consider itself the room's home"
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._out.send(sender, self._members.address(sender), "stream", ack)
@@ -383,19 +383,19 @@ class RoomService:
         """Resolve a conflict between two instances of the same room. A conflict arises when another
         instance takes ownership of the room or writes to its record.
         """
-        if process.floor >= process.token.number:
-            self.runner.fence(process, Token(process.floor))
+        if process.token_floor >= process.token.number:
+            self.runner.fence(process, Token(process.token_floor))
         if self.homes.home(process.name) in (self._out.name, None):
             self.claims.start(process.name, "merged")
         else:
             self.handoffs.enqueue(process)
         self._schedule_tick()
 
-    def _fence_and_resolve(self, process: RoomProcess, by: Token) -> None:
-        self.runner.fence(process, by)
+    def _fence_and_resolve(self, process: RoomProcess, higher_token: Token) -> None:
+        self.runner.fence(process, higher_token)
         self._resolve_conflict(process)
 
-    def stalled(self) -> None:
+    def on_pause(self) -> None:
         """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
         meantime, so the node verifies that it still owns each checkpointed room.
         """
@@ -406,7 +406,7 @@ class RoomService:
     def pulse(self) -> None:
         """Handle the node's periodic report, which is late if the node has been paused."""
         if self._was_paused():
-            self.stalled()
+            self.on_pause()
         self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
 
     def _was_paused(self) -> bool:
@@ -432,7 +432,7 @@ class RoomService:
             else:
                 self._restart(process, "crashed", queue)
             return
-        decision = self._supervisor.exited(name, self._out.now)
+        decision = self._supervisor.on_crash(name, self._out.now)
         match decision:
             case Restart():
                 self._restart(process, "crashed", queue)
@@ -449,7 +449,7 @@ class RoomService:
     ) -> None:
         inherited = self._heirs.take_state(process.name)
         heir = inherited.state if inherited is not None else None
-        self.claims.start(process.name, start_reason, messages=queue, heir=heir)
+        self.claims.start(process.name, start_reason, messages=queue, inherited_state=heir)
 
     def _escalate(
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
@@ -487,7 +487,9 @@ class RoomService:
     ) -> None:
         self._heirs.forget(process.name)
         # During a merge, the context already covers versions whose content is not in `safe` yet.
-        blob = process.behaviour.checkpoint(process.safe if process.stored else process.state)
+        blob = process.behaviour.checkpoint(
+            process.saved_state if process.stored else process.state
+        )
         record = process.record(blob, failed=True, reason=reason)
         if process.pending is None:
             self.runner.store_failed(process.name, record, process.context)
@@ -527,7 +529,7 @@ class RoomService:
         for name, known in self.registry:
             if not known.failed and known.behaviour in BEHAVIOURS:
                 continue
-            if name in self.running or self.homes.of(known.partition) != own_name:
+            if name in self.running or self.homes.partition_home(known.partition) != own_name:
                 continue
             row = RoomRow(name, known.behaviour, known.token, "starting", 0, 0, 0)
             if known.failed:
@@ -556,8 +558,8 @@ class RoomService:
             worker_error=self._jobs.worker_error,
         )
 
-    def tally(self) -> RoomCounts:
-        return self.runner.tally(len(self.claims.rows()))
+    def take_counts(self) -> RoomCounts:
+        return self.runner.take_counts(len(self.claims.rows()))
 
     def describe_pending_handoff(self) -> str:
         """Describe the room that this node must still hand off before it can leave the cluster.

@@ -75,7 +75,7 @@ class Supervisor:
         the room that is at fault.
         """
 
-    def exited(self, room: str, now: int) -> SupervisorDecision:
+    def on_crash(self, room: str, now: int) -> SupervisorDecision:
         """Return the decision for a crash of `room` at the monotonic time `now`, in microseconds.
 
         The supervisor gives up on a room only if no other room has recently crashed more often. A
@@ -99,14 +99,14 @@ class Supervisor:
         self._room_restarts.pop()
         return Restart(restarts)
 
-    def _record_restart(self, past: deque[int], now: int) -> int:
+    def _record_restart(self, restart_times: deque[int], now: int) -> int:
         """Record a restart and return the number of restarts within the time window. As in OTP,
         both ends of the window are inclusive.
         """
-        while past and now - past[0] > self._window_us:
-            past.popleft()
-        past.append(now)
-        return len(past)
+        while restart_times and now - restart_times[0] > self._window_us:
+            restart_times.popleft()
+        restart_times.append(now)
+        return len(restart_times)
 
     def _at_fault(self, room: str, now: int) -> bool:
         crash_counts: dict[str, int] = {}

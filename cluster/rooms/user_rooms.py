@@ -173,8 +173,8 @@ class UserRooms:
             pending.awake = False
         elif job.callback == "info":
             pending.reminders.pop(job.argument.decode(), None)
-        added = sum(name not in process.words for name, _ in result.reminders)
-        if len(process.words) + added > REMINDERS_MAX:
+        added = sum(name not in process.timers for name, _ in result.reminders)
+        if len(process.timers) + added > REMINDERS_MAX:
             result = failed("crashed", f"a room can have at most {REMINDERS_MAX:,} reminders")
         if result.failure is None:
             if message is None or not process.calls.has_applied(message.request):

@@ -159,7 +159,7 @@ class SimulatedCluster:
             versions_by_owner[owner] = record.versions if record is not None else None
         return versions_by_owner
 
-    def differing(self, keys: Iterable[bytes]) -> list[bytes]:
+    def divergent_keys(self, keys: Iterable[bytes]) -> list[bytes]:
         """Return those of the given keys whose replicas are not identical."""
         different: list[bytes] = []
         for key in keys:
@@ -179,7 +179,7 @@ class SimulatedCluster:
         condition: Callable[[], bool],
         within_us: int,
         what: str,
-        look_us: int = POLL_INTERVAL_US,
+        poll_us: int = POLL_INTERVAL_US,
     ) -> int:
         """Run the simulation until the condition is true, and return the elapsed microseconds.
 
@@ -189,24 +189,24 @@ class SimulatedCluster:
         while not condition():
             if world.now - started_at >= within_us:
                 raise NotReachedError(f"timed out after {within_us / SECOND:g} s: {what}")
-            world.run(world.now + look_us)
+            world.run(world.now + poll_us)
         return world.now - started_at
 
     # --- requests ------------------------------------------------------------------------------
 
     def ask_all(
         self,
-        asks: Iterable[tuple[str, Request]],
-        at_once: int = CONCURRENT_REQUESTS,
+        requests: Iterable[tuple[str, Request]],
+        concurrency: int = CONCURRENT_REQUESTS,
         progress: Callable[[int], None] | None = None,
     ) -> list[TimedAnswer]:
-        """Send requests, `at_once` at a time, and return the responses in request order.
+        """Send requests, `concurrency` at a time, and return the responses in request order.
 
         `progress` is called with the number of responses so far. Raise `NotReachedError` if no
         response arrives for `RESPONSE_TIMEOUT_US`.
         """
         world = self.world
-        pending: Iterator[tuple[int, tuple[str, Request]]] = enumerate(asks)
+        pending: Iterator[tuple[int, tuple[str, Request]]] = enumerate(requests)
         responses: dict[int, TimedAnswer] = {}
         sent = 0
 
@@ -226,7 +226,7 @@ class SimulatedCluster:
 
             world.ask(name, request, on_response)
 
-        for _ in range(at_once):
+        for _ in range(concurrency):
             send_next()
         while len(responses) < sent:
             before = len(responses)

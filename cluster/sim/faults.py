@@ -18,6 +18,7 @@ from functools import partial
 from random import Random
 from typing import Final, Literal
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -41,7 +42,7 @@ class Episode(Struct, frozen=True):
     number: int
     kind: LastingFault
     at: int
-    lasts: int
+    duration_us: int = msgspec.field(name="lasts")
     subject: str
     peers: tuple[str, ...] = ()
     amount: int = 0
@@ -56,13 +57,13 @@ class Episode(Struct, frozen=True):
 
     @property
     def ends(self) -> int:
-        return self.at + self.lasts
+        return self.at + self.duration_us
 
     def line(self) -> str:
         """Format the fault as one line of text, with its number, time, kind and target."""
         peers = f" {' '.join(self.peers)}" if self.peers else ""
         amount = f" {self.amount}" if self.amount else ""
-        span = f"{self.at / SECOND:7.3f} s for {self.lasts / SECOND:.3f} s"
+        span = f"{self.at / SECOND:7.3f} s for {self.duration_us / SECOND:.3f} s"
         return f"{self.number:4} {span}  {self.kind} {self.subject}{peers}{amount}"
 
 
@@ -90,54 +91,54 @@ def random_node(options: WorldOptions, rng: Random) -> str:
     return rng.choice(node_names(options.nodes))
 
 
-def _kill(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_kill(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), int(rng.random() < 0.3)
 
 
-def _any_node(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_node(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), 0
 
 
-def _partition(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_partition(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     all_names = node_names(options.nodes)
     side = sorted(rng.sample(all_names, rng.randint(1, options.nodes - 1)))
     return side[0], tuple(side[1:]), 0
 
 
-def _cut(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_cut(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     a, b = rng.sample(node_names(options.nodes), 2)
     return a, (b,), int(rng.random() < 0.4)
 
 
-def _loss(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_loss(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(50, 900)
 
 
-def _delay(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_delay(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(2, 400) * MS
 
 
-def _victim(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_victim(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     candidates = victims(options)
     roll = rng.random()
     return (candidates[int(roll * len(candidates))] if candidates else ""), (), 0
 
 
-def _rot(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
-    subject, peers, _ = _victim(options, rng, _fresh)
+def _draw_corruption(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+    subject, peers, _ = _draw_victim(options, rng, _next_node)
     return subject, peers, rng.randint(1, 5)
 
 
-def _slow_disk(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_slow_disk(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(5, 400) * MS
 
 
-def _skew(options: WorldOptions, rng: Random, _fresh: int) -> Drawn:
+def _draw_skew(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(-5_000, 5_000) * MS
 
 
-def _new_node(_options: WorldOptions, _rng: Random, fresh: int) -> Drawn:
-    return f"n{fresh}", (), 0
+def _draw_new_node(_options: WorldOptions, _rng: Random, next_node: int) -> Drawn:
+    return f"n{next_node}", (), 0
 
 
 # --- injecting and healing faults --------------------------------------------------------------------
@@ -155,7 +156,7 @@ class DiskLoss(Struct, frozen=True):
 
     node: NodeId
     at: int
-    why: FaultKind
+    cause: FaultKind
     key: bytes = b""
     """Key of the corrupted record, or empty if the whole disk was lost."""
 
@@ -233,12 +234,12 @@ class EpisodeInjector:
             (at, kill)
             for at, kill in self.begun
             if kill.kind == "kill"
-            and kill.lasts >= within_us
+            and kill.duration_us >= within_us
             and at + within_us <= self._world.now
             and not any(
                 other is not kill
                 and begun < at + within_us
-                and begun + other.lasts > at - settled_us
+                and begun + other.duration_us > at - settled_us
                 for begun, other in self.begun
             )
         ]
@@ -271,8 +272,8 @@ class EpisodeInjector:
         self._active[episode.number] = episode
         self.begun.append((self._world.now, episode))
         SIMULATED_FAULTS[episode.kind].begin(self, episode)
-        if episode.lasts:
-            self._world.after(episode.lasts, partial(self.end, episode.number))
+        if episode.duration_us:
+            self._world.after(episode.duration_us, partial(self.end, episode.number))
 
     def end(self, number: int) -> bool:
         """Heal the fault with the given number. Return False if that fault is no longer active."""
@@ -281,7 +282,7 @@ class EpisodeInjector:
             SIMULATED_FAULTS[episode.kind].end(self, episode)
         return episode is not None
 
-    def in_force(self) -> tuple[Episode, ...]:
+    def active_episodes(self) -> tuple[Episode, ...]:
         """Return the active faults, in the order in which they started."""
         return tuple(self._active.values())
 
@@ -577,7 +578,7 @@ class EpisodeInjector:
 
     def _emit_process_state(self, name: str, state: ProcessState) -> None:
         host = self._world.host(name)
-        self._world.emit(ProcessObserved(host.name, state, host.boots, host.window))
+        self._world.emit(ProcessObserved(host.name, state, host.boots, host.http_address))
 
 
 class SimulatedFault(Struct, frozen=True):
@@ -595,23 +596,27 @@ def _no_heal(_injector: EpisodeInjector, _episode: Episode) -> None:
 
 _Injector = EpisodeInjector
 SIMULATED_FAULTS: Final[dict[LastingFault, SimulatedFault]] = {
-    "kill": SimulatedFault(_kill, _Injector.kill, _Injector.restart),
-    "pause": SimulatedFault(_any_node, _Injector.pause, _Injector.resume),
-    "partition": SimulatedFault(_partition, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "cut": SimulatedFault(_cut, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "isolate": SimulatedFault(_any_node, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "loss": SimulatedFault(_loss, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "delay": SimulatedFault(_delay, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "wipe": SimulatedFault(_victim, _Injector.wipe, _Injector.restart),
-    "rot": SimulatedFault(_rot, _Injector.rot, _no_heal),
-    "slow disk": SimulatedFault(_slow_disk, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
-    "full disk": SimulatedFault(_any_node, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
-    "skew": SimulatedFault(_skew, _Injector.skew_clock, _Injector.heal_clock),
-    "join": SimulatedFault(_new_node, _Injector.join, _Injector.remove_joined_node),
-    "leave": SimulatedFault(_any_node, _Injector.leave, _Injector.restart),
-    "forget": SimulatedFault(_victim, _Injector.forget, _Injector.restart),
-    "late start": SimulatedFault(_any_node, _Injector.kill, _Injector.start_member),
-    "restore": SimulatedFault(_victim, _Injector.back_up, _Injector.restart),
-    "rollback": SimulatedFault(_victim, _Injector.back_up, _Injector.restart),
-    "misconfigure": SimulatedFault(_any_node, _Injector.misconfigure, _Injector.reconfigure),
+    "kill": SimulatedFault(_draw_kill, _Injector.kill, _Injector.restart),
+    "pause": SimulatedFault(_draw_node, _Injector.pause, _Injector.resume),
+    "partition": SimulatedFault(
+        _draw_partition, _Injector.inject_link_fault, _Injector.heal_link_fault
+    ),
+    "cut": SimulatedFault(_draw_cut, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "isolate": SimulatedFault(_draw_node, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "loss": SimulatedFault(_draw_loss, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "delay": SimulatedFault(_draw_delay, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "wipe": SimulatedFault(_draw_victim, _Injector.wipe, _Injector.restart),
+    "rot": SimulatedFault(_draw_corruption, _Injector.rot, _no_heal),
+    "slow disk": SimulatedFault(
+        _draw_slow_disk, _Injector.inject_disk_fault, _Injector.heal_disk_fault
+    ),
+    "full disk": SimulatedFault(_draw_node, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
+    "skew": SimulatedFault(_draw_skew, _Injector.skew_clock, _Injector.heal_clock),
+    "join": SimulatedFault(_draw_new_node, _Injector.join, _Injector.remove_joined_node),
+    "leave": SimulatedFault(_draw_node, _Injector.leave, _Injector.restart),
+    "forget": SimulatedFault(_draw_victim, _Injector.forget, _Injector.restart),
+    "late start": SimulatedFault(_draw_node, _Injector.kill, _Injector.start_member),
+    "restore": SimulatedFault(_draw_victim, _Injector.back_up, _Injector.restart),
+    "rollback": SimulatedFault(_draw_victim, _Injector.back_up, _Injector.restart),
+    "misconfigure": SimulatedFault(_draw_node, _Injector.misconfigure, _Injector.reconfigure),
 }

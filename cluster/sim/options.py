@@ -10,6 +10,7 @@ from __future__ import annotations
 from random import Random
 from typing import Final, Literal, get_args
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -49,12 +50,12 @@ class SimulatedRoom(Struct, frozen=True):
     closes: bool
 
     @property
-    def lasting(self) -> bool:
+    def durable(self) -> bool:
         """Whether the room must retain every acknowledged update until the end of the run."""
         return self.keep == "checkpoint" and not self.closes
 
 
-class RoomsDrawn(Struct, frozen=True):
+class RoomWorkload(Struct, frozen=True):
     """The numbers of quiz rooms and of their clients in a simulation, and related settings. The
     values are chosen at random.
     """
@@ -82,11 +83,11 @@ class RoomsDrawn(Struct, frozen=True):
             rooms.append(SimulatedRoom(f"room-{number}", retention, closes))
         return rooms
 
-    def config(self, usual: RoomsConfig) -> RoomsConfig:
+    def config(self, defaults: RoomsConfig) -> RoomsConfig:
         if not self.count:
-            return usual
+            return defaults
         return replace(
-            usual,
+            defaults,
             mailbox_max=self.mailbox_max,
             claims_parallel=self.claims_parallel,
             moves_parallel=self.moves_parallel,
@@ -101,19 +102,19 @@ class RoomsDrawn(Struct, frozen=True):
         )
 
 
-NO_ROOMS: Final = RoomsDrawn()
+NO_ROOMS: Final = RoomWorkload()
 
 
-def draw_rooms(seed: int, count: int | None, *, always: bool) -> RoomsDrawn:
+def draw_rooms(seed: int, count: int | None, *, nonempty: bool) -> RoomWorkload:
     """Generate the parameters of the room workload from a random seed.
 
-    `count` overrides the number of rooms. If `always` is true, the randomly chosen number of rooms
+    `count` overrides the number of rooms. If `nonempty` is true, the randomly chosen number of rooms
     is at least 1.
     """
     rng = RandomStreams(seed).stream("rooms")
     without, drawn = rng.random() < NO_ROOMS_FRACTION, rng.randint(*ROOMS)
-    count = (0 if without and not always else drawn) if count is None else count
-    workload = RoomsDrawn(
+    count = (0 if without and not nonempty else drawn) if count is None else count
+    workload = RoomWorkload(
         count=count,
         hosts=min(count, rng.randint(2, 4)),
         players=rng.randint(4, 9),
@@ -179,7 +180,7 @@ class WorldOptions(Struct, frozen=True):
     seed: int
     faults: FaultsName
     nodes: int
-    lasting_us: int
+    duration_us: int = msgspec.field(name="lasting_us")
     """Duration of the phase in which faults are injected."""
     only: tuple[int, ...] | None
     """Numbers of the episodes to run, or None to run all of them."""
@@ -199,12 +200,12 @@ class WorldOptions(Struct, frozen=True):
     think_us: int
     """Average pause between two operations of one client."""
     conditions: LinkConditions
-    rooms: RoomsDrawn = NO_ROOMS
+    rooms: RoomWorkload = NO_ROOMS
     majority: bool = False
     """Whether to test the `majority` architecture. The `voters` schedule always does."""
 
     @property
-    def gentle(self) -> bool:
+    def failure_free(self) -> bool:
         """Whether the simulation is free of failures. Nodes may still join and leave."""
         return self.faults in ("calm", "churn", "multiply")
 
@@ -240,7 +241,7 @@ class WorldOptions(Struct, frozen=True):
         conditions = self.conditions
         return [
             f"seed {self.seed}, faults {self.faults}, {self.nodes} nodes, "
-            f"{self.lasting_us / SECOND:g} s of faults"
+            f"{self.duration_us / SECOND:g} s of faults"
             + (f", only episodes {','.join(map(str, self.only))}" if self.only is not None else ""),
             ("architecture majority, " if self.architecture.kind == "majority" else "")
             + f"N={self.replicas} R={self.read_quorum} W={self.write_quorum}, "
@@ -259,7 +260,7 @@ class WorldOptions(Struct, frozen=True):
 def draw_options(
     seed: int,
     faults: FaultsName,
-    lasting_us: int,
+    duration_us: int,
     nodes: int | None = None,
     only: tuple[int, ...] | None = None,
     rooms: int | None = None,
@@ -280,7 +281,7 @@ def draw_options(
         seed=seed,
         faults=faults,
         nodes=size,
-        lasting_us=lasting_us,
+        duration_us=duration_us,
         only=only,
         replicas=replicas,
         read_quorum=read_quorum,
@@ -294,11 +295,11 @@ def draw_options(
         keys=rng.randint(6, 24),
         think_us=rng.choice((100, 200, 400)) * MS,
         conditions=replace(
-            _conditions(rng, rough=faults in LOSSY_SCHEDULES), hangs=faults == "hangs"
+            _conditions(rng, lossy=faults in LOSSY_SCHEDULES), hangs=faults == "hangs"
         ),
         counters=rng.randint(1, 3),
         sets=rng.randint(1, 3),
-        rooms=draw_rooms(seed, rooms, always=faults in REPORTED_FAILURE_NODES),
+        rooms=draw_rooms(seed, rooms, nonempty=faults in REPORTED_FAILURE_NODES),
     )
     if faults != "voters" and not majority:
         return options
@@ -318,9 +319,9 @@ def draw_options(
     )
 
 
-def _conditions(rng: Random, *, rough: bool) -> LinkConditions:
+def _conditions(rng: Random, *, lossy: bool) -> LinkConditions:
     slowest = rng.choice((1_500, 1_500, 5_000, 20_000))
     loss, duplicate, reorder = rng.random() * 0.08, rng.random() * 0.05, rng.random() * 0.1
-    if not rough:
+    if not lossy:
         return LinkConditions(latency_us=(150, slowest))
     return LinkConditions((150, slowest), loss=loss, duplicate=duplicate, reorder=reorder)

@@ -28,7 +28,7 @@ def _outages(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(2 * SECOND, 5 * SECOND)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         names = node_names(options.nodes)
         early = rng.sample(names, rng.randint(2, options.nodes - 1))
         downtime = rng.randint(3 * SECOND, 12 * SECOND)
@@ -55,7 +55,7 @@ def _steps(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(SECOND, 3 * SECOND)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         name = random_node(options, rng)
         min_step, max_step = STEP_US
         step = int(min_step * (max_step / min_step) ** rng.random()) * rng.choice((-1, 1))
@@ -101,13 +101,13 @@ class ReportedFailure(Struct, frozen=True):
     """
 
     reports: tuple[str, ...]
-    there: str
+    summary: str
     """Summary of the reported failure."""
-    play: Callable[[WorldOptions, Random], list[Episode]]
+    draw: Callable[[WorldOptions, Random], list[Episode]]
 
 
-def _episode(kind: LastingFault, at: int, lasts: int, subject: str, *peers: str) -> Episode:
-    return Episode(0, kind, at, lasts, subject, tuple(peers))
+def _episode(kind: LastingFault, at: int, duration_us: int, subject: str, *peers: str) -> Episode:
+    return Episode(0, kind, at, duration_us, subject, tuple(peers))
 
 
 def _halves(options: WorldOptions, rng: Random) -> tuple[str, ...]:
@@ -120,7 +120,7 @@ def _splits(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         lasts = rng.randint(*SPLIT_US)
         episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
         at += lasts + rng.choice((rng.randint(10 * MS, SECOND), rng.randint(*BETWEEN_US)))
@@ -133,7 +133,7 @@ def _long_splits(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         lasts = rng.randint(10 * SECOND, 16 * SECOND)
         episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
         at += lasts + rng.randint(8 * SECOND, 12 * SECOND)
@@ -146,7 +146,7 @@ def _removals(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         first, second = rng.sample(node_names(options.nodes), 2)
         downtime = rng.randint(8 * SECOND, 12 * SECOND)
         later = rng.randint(SECOND, 4 * SECOND)
@@ -163,7 +163,7 @@ def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         lasts = rng.randint(*SPLIT_US)
         episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
         at += lasts + rng.randint(0, SECOND)
@@ -179,7 +179,7 @@ def _crashes(options: WorldOptions, rng: Random) -> list[Episode]:
     """
     episodes: list[Episode] = []
     at = rng.randint(*BETWEEN_US)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         storm = rng.randint(3 * SECOND, 6 * SECOND)
         for name in rng.sample(node_names(options.nodes), options.nodes - 2):
             moment = at + rng.randrange(storm)
@@ -237,8 +237,8 @@ class FaultRate(Struct, frozen=True):
 
     kind: LastingFault
     every_us: int
-    least_us: int
-    most_us: int
+    min_duration_us: int
+    max_duration_us: int
 
 
 _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
@@ -324,7 +324,7 @@ def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
     if options.faults == "voters":
         episodes += draw_voter_episodes(options, streams.stream("faults/voters"))
     if options.faults in REPORTED_FAILURES:
-        episodes += REPORTED_FAILURES[options.faults].play(options, streams.stream("faults/story"))
+        episodes += REPORTED_FAILURES[options.faults].draw(options, streams.stream("faults/story"))
     if options.majority:
         # The voters can't change, and a follower finds a corrupt record only when it reads it.
         episodes = [e for e in episodes if e.kind not in ("join", "leave", "forget", "rot")]
@@ -339,10 +339,10 @@ def _episodes(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episo
     at = int(rng.expovariate(1) * rate.every_us)
     next_node_number = options.nodes
     limit = JOINS_MAX if rate.kind == "join" else EPISODES_MAX
-    while at < options.lasting_us and len(episodes) < limit:
+    while at < options.duration_us and len(episodes) < limit:
         # Favour short durations, but include some that exceed the eviction timeout.
         share = rng.random() ** 2
-        lasts = rate.least_us + int((rate.most_us - rate.least_us) * share)
+        lasts = rate.min_duration_us + int((rate.max_duration_us - rate.min_duration_us) * share)
         next_node_number += 1
         subject, peers, amount = SIMULATED_FAULTS[rate.kind].draw(options, rng, next_node_number)
         if subject:
@@ -357,7 +357,7 @@ def _swizzles(options: WorldOptions, every_us: int, rng: Random) -> list[Episode
     """
     episodes: list[Episode] = []
     at = int(rng.expovariate(1) * every_us)
-    while at < options.lasting_us and len(episodes) < EPISODES_MAX:
+    while at < options.duration_us and len(episodes) < EPISODES_MAX:
         chosen = rng.sample(node_names(options.nodes), rng.randint(1, options.nodes))
         begins = sorted(rng.randrange(2 * SECOND) for _ in chosen)
         ends = [3 * SECOND + rng.randrange(4 * SECOND) for _ in chosen]

@@ -137,7 +137,7 @@ class Host:
         self.name = name
         self.index = index
         self.address = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:7000")
-        self.window = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:8000")
+        self.http_address = Address(f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}:8000")
         self.clock = Clock()
         self.disk = Disk()
         self.config: Config | None = None
@@ -158,7 +158,7 @@ class Host:
         self.clogged = False
         """Whether incoming and outgoing messages are held back while timers keep running."""
         self.unsent: list[Send] = []
-        self.asked: set[RequestId] = set()
+        self.open_requests: set[RequestId] = set()
         self.lag_us = 0
         """Maximum timer delay since the last pulse."""
         self.bytes_out = 0
@@ -169,13 +169,13 @@ class Host:
         return self.node is not None and not self.paused
 
 
-def digest(happened: int, hosts: Iterable[Host]) -> str:
+def digest(input_hash: int, hosts: Iterable[Host]) -> str:
     """Return a checksum of the simulation's inputs, membership views and stored records, as eight
     hex digits.
 
     Identical runs have the same digest in any process.
     """
-    total = happened & 0xFFFF_FFFF_FFFF_FFFF
+    total = input_hash & 0xFFFF_FFFF_FFFF_FFFF
     for host in hosts:
         node = host.node
         view = node.members.digest() if node is not None else "-"
@@ -263,12 +263,12 @@ class World:
             self._by_address[host.address] = host
         return host
 
-    def reuse_address(self, name: str, of: str) -> None:
-        """Give the host `name` the network addresses that the host `of` used before. This simulates
+    def reuse_address(self, name: str, previous_owner: str) -> None:
+        """Give the host `name` the network addresses that the host `previous_owner` used before. This simulates
         a DHCP server that reassigns an address.
         """
-        new, former = self.host(name), self.host(of)
-        new.address, new.window = former.address, former.window
+        new, former = self.host(name), self.host(previous_owner)
+        new.address, new.http_address = former.address, former.http_address
         self._by_address[new.address] = new
 
     def start(self, name: str, seeds: tuple[str, ...] = (), *, restored: bool = False) -> None:
@@ -289,7 +289,7 @@ class World:
         disk.epoch = max(disk.epoch + 1, host.clock.local(self.now) // EPOCH_US)
         disk.open()
         rng = Random(f"{self.seed}/{name}/{host.boots}")
-        addresses = (host.address, host.window)
+        addresses = (host.address, host.http_address)
         host.node = Node(host.name, disk.epoch, *addresses, host.config or self.config, disk, rng)
         boot_token = f"{crc32(f'{self.seed}/{name}/{host.boots}'.encode()):08x}"
         contacts = tuple(self.host(s).address for s in seeds)
@@ -313,10 +313,10 @@ class World:
         host.paused, host.silent = False, silent
         host.timers.clear()
         host.held.clear()
-        for request in sorted(host.asked):
+        for request in sorted(host.open_requests):
             _, then = self._pending_requests.pop(request)
             self.after(RESET_US, partial(then, None))
-        host.asked.clear()
+        host.open_requests.clear()
         if not silent:
             for peer in self.hosts.values():
                 if peer is not host and peer.node is not None:
@@ -477,10 +477,10 @@ class World:
             return
         self._fire(host, timer, due, late)
 
-    def _fire(self, host: Host, timer: TimerKey, due: int, late: int) -> None:
+    def _fire(self, host: Host, timer: TimerKey, due: int, late_us: int) -> None:
         del host.timers[timer]
-        if late > host.lag_us:
-            host.lag_us = late
+        if late_us > host.lag_us:
+            host.lag_us = late_us
         if timer == PULSE:
             disk_error = NO_SPACE if host.disk.full else ""
             commits = host.disk.commits
@@ -569,7 +569,7 @@ class World:
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:
         pending = self._pending_requests.pop(request, None)
         if pending is not None:
-            host.asked.discard(request)
+            host.open_requests.discard(request)
             then = pending[1]
             # Defer the callback, so that a new request cannot interleave with this input's effects.
             self.at(self.now, lambda: then(response))
@@ -662,7 +662,7 @@ class World:
         self._requests += 1
         number = RequestId(self._requests)
         self._pending_requests[number] = (host, then)
-        host.asked.add(number)
+        host.open_requests.add(number)
         self._feed(host, Requested(number, request))
 
     # --- determinism ---------------------------------------------------------------------------

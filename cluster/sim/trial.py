@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -54,10 +55,10 @@ FORMED_WITHIN_US = 20 * SECOND
 
 
 class Broken(Struct, frozen=True):
-    """An invariant violation. `judge` names the check that failed, and `sentence` is the message."""
+    """An invariant violation. `check` names the check that failed, and `message` is the message."""
 
-    judge: str
-    sentence: str
+    check: str = msgspec.field(name="judge")
+    message: str = msgspec.field(name="sentence")
     at_us: int
     """Time of the violation since the start of the simulation."""
     facts: tuple[Fact, ...]
@@ -80,7 +81,7 @@ class Result(Struct, frozen=True):
     """Number of checks, by invariant."""
     recovered_us: dict[str, int]
     """Duration of each step of the liveness phase."""
-    spoken: dict[str, int] = {}
+    room_operations: dict[str, int] = msgspec.field(name="spoken", default={})
     """Number of room operations, by outcome."""
     broken: Broken | None = None
 
@@ -91,7 +92,7 @@ Progress = Callable[[int, int, int], None]
 
 POLL_INTERVAL_US: Final = 100 * MS
 """Simulated time between checks of a recovery step. Some checks visit every key."""
-Place = tuple[NodeId, str]
+ReadTarget = tuple[NodeId, str]
 """A (node, key) pair for the final reads."""
 
 
@@ -128,13 +129,15 @@ class LivenessPhase:
         self._await_step("one view", self._disagreement, bounds.agreed_within_us)
         if cluster.world.config.architecture.kind == "majority":
             self._await_step("one master", self._missing_master, bounds.agreed_within_us)
-        self._await_step("readable", self._pending_transfers, bounds.filled_within_us)
+        self._await_step("readable", self._pending_transfers, bounds.transferred_within_us)
         self._await_step(
-            "named", lambda: self._rooms.describe_problem(cluster.running()), bounds.named_within_us
+            "named",
+            lambda: self._rooms.describe_problem(cluster.running()),
+            bounds.rooms_placed_within_us,
         )
         self._rooms.verify(cluster.running())
         self._await_step("no hints", self._pending_hints, bounds.hints_within_us)
-        self._await_step("equal", self._divergent_keys, bounds.equal_within_us)
+        self._await_step("equal", self._divergent_keys, bounds.converged_within_us)
         self._read_all()
         for invariant in self._invariants:
             if isinstance(invariant, IncidentInvariant):
@@ -210,7 +213,7 @@ class LivenessPhase:
     def _divergent_keys(self) -> str:
         keys = [key.encode() for key in self._clients.log.changes]
         keys += [room_key(room) for room in self._rooms.clients.rooms]
-        different = self._cluster.differing(keys)
+        different = self._cluster.divergent_keys(keys)
         if not different:
             return ""
         rows = [
@@ -229,7 +232,7 @@ class LivenessPhase:
         """Read every key from every node, retrying failed reads, and check the results."""
         world = self._cluster.world
         start = world.now
-        responses: dict[Place, Response | None] = {}
+        responses: dict[ReadTarget, Response | None] = {}
         names = [node.name for node in self._cluster.running()]
         pending = [(name, key) for name in names for key in self._clients.log.changes]
         while pending and world.now - start < self._bounds.answered_within_us:
@@ -252,10 +255,10 @@ class LivenessPhase:
             invariant.check_all(final)
         self.took["read"] = world.now - start
 
-    def _read(self, pending: list[Place]) -> dict[Place, Response | None]:
+    def _read(self, pending: list[ReadTarget]) -> dict[ReadTarget, Response | None]:
         """Send all reads concurrently, and return the responses that arrive before the timeout."""
         world = self._cluster.world
-        responses: dict[Place, Response | None] = {}
+        responses: dict[ReadTarget, Response | None] = {}
         for name, key in pending:
             world.ask(name, GetRequest(key.encode()), partial(responses.__setitem__, (name, key)))
         world.until(lambda: len(responses) == len(pending), self._bounds.answered_within_us)
@@ -284,7 +287,7 @@ class Trial:
             self.clients.history,
             self.faults,
             options.write_quorum,
-            gentle=options.gentle,
+            failure_free=options.failure_free,
             only_kills=options.faults == "kills",
             bounds=bounds,
         )
@@ -313,7 +316,7 @@ class Trial:
             self.liveness.verify()
         except InvariantBrokenError as error:
             at = self.world.now - self._start
-            broken = Broken(error.judge, error.sentence, at, tuple(self.recent), error.code)
+            broken = Broken(error.check, error.message, at, tuple(self.recent), error.code)
         return self._result(broken)
 
     def _run_safety_phase(self, progress: Progress | None) -> None:
@@ -326,18 +329,18 @@ class Trial:
         self.faults.schedule_episodes()
         self.clients.start()
         self.rooms.start()
-        end = world.now + options.lasting_us
+        end = world.now + options.duration_us
         while world.now < end:
-            world.run(min(end, world.now + self._bounds.look_every_us))
+            world.run(min(end, world.now + self._bounds.check_interval_us))
             for invariant in self.invariants:
                 invariant.check_periodically()
-            self.rooms.check_periodically(calm=self.faults.idle and agreed())
+            self.rooms.check_periodically(stable=self.faults.idle and agreed())
             if progress is not None:
-                progress(world.now - self._start, options.lasting_us, world.delivered)
+                progress(world.now - self._start, options.duration_us, world.delivered)
         for invariant in self.invariants:
             invariant.before_heal()
 
-    def _result(self, broken: Broken | None) -> Result:
+    def _result(self, violation: Broken | None) -> Result:
         checked: dict[str, int] = {}
         for invariant in self.invariants:
             checked |= invariant.counts()
@@ -351,8 +354,8 @@ class Trial:
             operations=self.history.counts(),
             checked=dict(sorted(checked.items())) | self.rooms.checked(),
             recovered_us=self.liveness.took,
-            spoken=self.rooms.clients.log.counts(),
-            broken=broken,
+            room_operations=self.rooms.clients.log.counts(),
+            broken=violation,
         )
 
 
@@ -368,12 +371,12 @@ class TrialOrder(Struct, frozen=True):
 
     seed: int
     faults: FaultsName
-    lasting_us: int = 60 * SECOND
+    duration_us: int = msgspec.field(name="lasting_us", default=60 * SECOND)
     nodes: int | None = None
     only: tuple[int, ...] | None = None
     rooms: int | None = None
     """Number of rooms, or None to derive it from the seed."""
-    between: tuple[int, int] = (0, 0)
+    journal_range: tuple[int, int] = msgspec.field(name="between", default=(0, 0))
     """Start and end index of the inputs to record in the journal. An empty range records none."""
     majority: bool = False
     """Whether to test the `majority` architecture."""
@@ -381,26 +384,26 @@ class TrialOrder(Struct, frozen=True):
 
 class TrialAnswer(Struct, frozen=True):
     result: Result
-    marks: tuple[int, ...]
+    hashes: tuple[int, ...] = msgspec.field(name="marks")
     """The running hash after every thousand inputs."""
     journal: tuple[str, ...] = ()
 
 
-def options_of(order: TrialOrder) -> WorldOptions:
+def options_of(spec: TrialOrder) -> WorldOptions:
     return draw_options(
-        order.seed,
-        order.faults,
-        order.lasting_us,
-        order.nodes,
-        order.only,
-        rooms=order.rooms,
-        majority=order.majority,
+        spec.seed,
+        spec.faults,
+        spec.duration_us,
+        spec.nodes,
+        spec.only,
+        rooms=spec.rooms,
+        majority=spec.majority,
     )
 
 
-def execute_trial_order(order: TrialOrder) -> TrialAnswer:
-    trial = Trial(options_of(order))
-    first, last = order.between
+def execute_trial_order(spec: TrialOrder) -> TrialAnswer:
+    trial = Trial(options_of(spec))
+    first, last = spec.journal_range
     if last > first:
         trial.world.journal = []
     result = trial.run()
@@ -426,16 +429,16 @@ class Shrink:
 
     def __init__(
         self,
-        order: TrialOrder,
+        spec: TrialOrder,
         failed: Result,
         run: Run,
-        told: ShrinkProgress,
+        on_progress: ShrinkProgress,
         tries_max: int = SIM.shrink_tries_max,
     ) -> None:
-        self.order = order
+        self.order = spec
         self.best = failed
         self._run = run
-        self._on_progress = told
+        self._on_progress = on_progress
         self._tries_left = tries_max
         self.tries = 0
 
@@ -450,7 +453,7 @@ class Shrink:
         self._less_time()
         return self.order, self.best
 
-    def _fails(self, order: TrialOrder) -> bool:
+    def _fails(self, spec: TrialOrder) -> bool:
         """Run a smaller simulation, and return whether it violates the same invariant as the
         original. If it does, it is saved as the smallest failing case so far.
         """
@@ -458,10 +461,10 @@ class Shrink:
             return False
         self._tries_left -= 1
         self.tries += 1
-        result = self._run(order)
-        same = result.broken is not None and result.broken.judge == self.best.broken.judge
+        result = self._run(spec)
+        same = result.broken is not None and result.broken.check == self.best.broken.check
         if same:
-            self.order, self.best = order, result
+            self.order, self.best = spec, result
         self._on_progress(self.tries, self.best)
         return same
 
@@ -479,12 +482,12 @@ class Shrink:
 
     def _less_time(self) -> None:
         broken = self.best.broken
-        if broken is not None and broken.at_us < self.order.lasting_us:
+        if broken is not None and broken.at_us < self.order.duration_us:
             seconds = -(-broken.at_us // SECOND)
-            self._fails(replace(self.order, lasting_us=seconds * SECOND))
-        while self.order.lasting_us >= 2 * SECOND:
-            shorter = self.order.lasting_us // 2 // SECOND * SECOND
-            if not self._fails(replace(self.order, lasting_us=max(SECOND, shorter))):
+            self._fails(replace(self.order, duration_us=seconds * SECOND))
+        while self.order.duration_us >= 2 * SECOND:
+            shorter = self.order.duration_us // 2 // SECOND * SECOND
+            if not self._fails(replace(self.order, duration_us=max(SECOND, shorter))):
                 return
 
     def _fewer_episodes(self) -> None:
@@ -526,19 +529,19 @@ Play = Callable[[TrialOrder], TrialAnswer]
 
 
 def first_difference(
-    order: TrialOrder, first: TrialAnswer, second: TrialAnswer, again: tuple[Play, Play]
+    spec: TrialOrder, first: TrialAnswer, second: TrialAnswer, runners: tuple[Play, Play]
 ) -> RunDifference | None:
     """Return the first difference between two runs of the same simulation, or None if they are
     identical.
 
     If the runs differ, both are repeated with input logging to identify the exact input.
     """
-    if first.result.digest == second.result.digest and first.marks == second.marks:
+    if first.result.digest == second.result.digest and first.hashes == second.hashes:
         return None
-    pairs = enumerate(zip(first.marks, second.marks, strict=False))
-    block = next((i for i, (a, b) in pairs if a != b), min(len(first.marks), len(second.marks)))
-    journal_order = replace(order, between=(block * 1_000, (block + 1) * 1_000))
-    journals = (again[0](journal_order).journal, again[1](journal_order).journal)
+    pairs = enumerate(zip(first.hashes, second.hashes, strict=False))
+    block = next((i for i, (a, b) in pairs if a != b), min(len(first.hashes), len(second.hashes)))
+    journal_order = replace(spec, journal_range=(block * 1_000, (block + 1) * 1_000))
+    journals = (runners[0](journal_order).journal, runners[1](journal_order).journal)
     digests = (first.result.digest, second.result.digest)
     for offset, (a, b) in enumerate(zip(*journals, strict=False)):
         if a != b:
@@ -568,14 +571,14 @@ class Sweep:
         self._pool.__exit__(*exception)
 
     def play(
-        self, orders: list[TrialOrder]
+        self, specs: list[TrialOrder]
     ) -> Iterator[tuple[TrialOrder, TrialAnswer, RunDifference | None]]:
         """Run the requested simulations, and yield a tuple as each one finishes. The tuple contains
         the parameters, the result, and the first difference between two runs of the same seed. The
         difference is None if none was found.
         """
         first: dict[int, TrialAnswer] = {}
-        for order, answer in self._pool.play(*[orders] * self._runs):
+        for order, answer in self._pool.play(*[specs] * self._runs):
             if self._runs == 1:
                 yield order, answer, None
             elif order.seed not in first:
@@ -583,12 +586,12 @@ class Sweep:
             else:
                 yield order, answer, self._compare(order, answer, first.pop(order.seed))
 
-    def _compare(self, order: TrialOrder, a: TrialAnswer, b: TrialAnswer) -> RunDifference | None:
-        if a.result.digest == b.result.digest and a.marks == b.marks:
+    def _compare(self, spec: TrialOrder, a: TrialAnswer, b: TrialAnswer) -> RunDifference | None:
+        if a.result.digest == b.result.digest and a.hashes == b.hashes:
             return None
         workers = [trial_worker(seed) for seed in HASH_SEEDS]
         try:
-            return first_difference(order, a, b, (workers[0].request, workers[1].request))
+            return first_difference(spec, a, b, (workers[0].request, workers[1].request))
         finally:
             for worker in workers:
                 worker.stop()

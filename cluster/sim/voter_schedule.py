@@ -36,7 +36,7 @@ class _Roles(NamedTuple):
     victim: str
     holders: list[str]
     """The rest of the majority."""
-    behind: list[str]
+    minority: list[str]
 
 
 def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
@@ -46,7 +46,7 @@ def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
     at += SECOND
     away = rng.randint(*AWAY_US)
     return [
-        *(Episode(0, "late start", 0, at + 100 * MS, name) for name in roles.behind),
+        *(Episode(0, "late start", 0, at + 100 * MS, name) for name in roles.minority),
         *(Episode(0, "kill", at, away, name) for name in roles.holders),
         Episode(0, "wipe", at, rng.randint(50 * MS, 300 * MS), roles.victim),
     ]
@@ -58,7 +58,7 @@ def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
     """
     age, away = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
     return [
-        Episode(0, "partition", at, age, roles.behind[0], tuple(roles.behind[1:])),
+        Episode(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
         Episode(0, "restore", at, age + 100 * MS, roles.victim, amount=age),
         *(Episode(0, "kill", at + age, away, name) for name in roles.holders),
     ]
@@ -70,7 +70,7 @@ def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episo
     """
     age = rng.randint(100 * MS, 600 * MS)
     return [
-        Episode(0, "partition", at, age, roles.behind[0], tuple(roles.behind[1:])),
+        Episode(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
         Episode(0, "rollback", at, age + 200 * MS, roles.victim, amount=age),
         *(Episode(0, "kill", at + age, 100 * MS, name) for name in roles.holders),
     ]
@@ -83,7 +83,7 @@ def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Epi
     """
     age, away = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
     return [
-        *(Episode(0, "cut", at, age, name, ("n1",), 1) for name in roles.behind),
+        *(Episode(0, "cut", at, age, name, ("n1",), 1) for name in roles.minority),
         Episode(0, "rollback", at, age + 100 * MS, roles.victim, amount=age),
         *(Episode(0, "kill", at + age, away, name) for name in roles.holders),
     ]
@@ -94,12 +94,12 @@ def _change_founders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
     of founding members, and any additional nodes on that list are started. The network is also
     partitioned.
     """
-    founders = [*roles.holders, roles.victim, *roles.behind]
+    founders = [*roles.holders, roles.victim, *roles.minority]
     added = rng.choice(([], node_names(len(founders) + 2)[-2:]))
     listed = founders + added
     if not added:
-        listed = rng.choice((roles.behind, rng.sample(founders, len(founders))))
-    side, away = roles.behind + added, rng.randint(*AWAY_US)
+        listed = rng.choice((roles.minority, rng.sample(founders, len(founders))))
+    side, away = roles.minority + added, rng.randint(*AWAY_US)
     return [
         *(Episode(0, "misconfigure", at, SECOND + away, name, tuple(listed)) for name in side),
         Episode(0, "partition", at + SECOND, away, side[0], tuple(side[1:])),
@@ -131,10 +131,10 @@ def draw_voter_episodes(options: WorldOptions, rng: Random) -> list[Episode]:
     # An undeclared restore is only safe while a node that can detect it is reachable.
     quiet_until = max((e.ends + CATCH_UP_US for e in episodes if e.kind == "rollback"), default=0)
     at = quiet_until + rng.randrange(6 * SECOND)
-    while at < options.lasting_us:
+    while at < options.duration_us:
         episodes.append(_draw_random_fault(names, roles.victim, at, rng))
         at += rng.randrange(3 * SECOND)
-    return [episode for episode in episodes if episode.at < options.lasting_us]
+    return [episode for episode in episodes if episode.at < options.duration_us]
 
 
 def _draw_random_fault(names: list[str], victim: str, at: int, rng: Random) -> Episode:

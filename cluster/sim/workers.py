@@ -70,17 +70,17 @@ class WorkerProcess(Generic[Request, Reply]):
         env: Mapping[str, str] | None = None,
         nice: int = 0,
         quiet: bool = False,
-        seconds: int = 0,
+        cpu_seconds: int = 0,
     ) -> None:
         """Start a worker that runs `function`, given as MODULE:FUNCTION.
 
         `nice` is its scheduling niceness. `quiet` discards its standard error, which would corrupt
-        a full-screen display. `seconds` limits its CPU time, and 0 means no limit.
+        a full-screen display. `cpu_seconds` limits its CPU time, and 0 means no limit.
         """
         path = os.pathsep.join(filter(None, (str(ROOT), os.environ.get("PYTHONPATH", ""))))
         self._decode = msgspec.msgpack.Decoder(reply).decode
         self._process = subprocess.Popen(
-            [sys.executable, "-P", "-c", f"{SERVE}({function!r}, {seconds})"],
+            [sys.executable, "-P", "-c", f"{SERVE}({function!r}, {cpu_seconds})"],
             env={**os.environ, **(env or {}), "PYTHONPATH": path},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -226,17 +226,17 @@ def reduce_gc_frequency() -> None:
     gc.set_threshold(200_000, 10, 10)
 
 
-def limit_cpu_time(seconds: int) -> None:
-    """Limit this process's CPU time to `seconds`.
+def limit_cpu_time(cpu_seconds: int) -> None:
+    """Limit this process's CPU time to `cpu_seconds`.
 
     A wall-clock limit would abort simulations merely because the machine is busy.
     """
     _, hard_limit = resource.getrlimit(resource.RLIMIT_CPU)
-    if hard_limit == resource.RLIM_INFINITY or hard_limit > seconds:
-        resource.setrlimit(resource.RLIMIT_CPU, (seconds, hard_limit))
+    if hard_limit == resource.RLIM_INFINITY or hard_limit > cpu_seconds:
+        resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, hard_limit))
 
 
-def serve(function: str, seconds: int = 0) -> None:
+def serve(function: str, cpu_seconds: int = 0) -> None:
     """Handle requests with `function` until standard input closes.
 
     The annotation of the function's first parameter is the request type. A `tell` parameter
@@ -253,8 +253,8 @@ def serve(function: str, seconds: int = 0) -> None:
     decode = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
     extra_arguments: dict[str, Any] = {"tell": _send_progress} if "tell" in hints else {}
     reduce_gc_frequency()
-    if seconds:
-        limit_cpu_time(seconds)
+    if cpu_seconds:
+        limit_cpu_time(cpu_seconds)
     while True:
         request = decode(requests.get())
         try:

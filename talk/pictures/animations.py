@@ -48,7 +48,7 @@ async def simulate_pipelines(seed: int) -> Flood:
 
 async def _run_in_worker(function: str, kind: type[Played], seed: int, description: str) -> Played:
     worker = WorkerProcess[int, Played](
-        f"cluster.experiments.{function}", kind, quiet=True, seconds=WORK_S
+        f"cluster.experiments.{function}", kind, quiet=True, cpu_seconds=WORK_S
     )
     try:
         return await worker.request_async(seed)

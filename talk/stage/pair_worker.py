@@ -90,7 +90,7 @@ class PairWorkers:
 
     async def _run_in_worker(self, name: str, progress: Progress) -> PairRecord:
         worker = WorkerProcess[PairJob, PairRecord](
-            "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, seconds=WORK_S
+            "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, cpu_seconds=WORK_S
         )
         self._running.add(worker)
         try:

@@ -79,7 +79,7 @@ class SimulatedBackend:
         return 1.0
 
     def take(self) -> list[Fact]:
-        return self._watched.take() if self._watched is not None else []
+        return self._watched.take_facts() if self._watched is not None else []
 
     async def prepare(
         self,
@@ -116,7 +116,7 @@ class SimulatedBackend:
 
     def _has_converged(self, world: WatchedWorld) -> bool:
         nodes = [world.world.host(name).node for name in world.faults.expected]
-        if not world.calm():
+        if not world.is_stable():
             return False
         config = world.world.config
         names = tuple(sorted(map(NodeId, world.faults.expected)))
@@ -219,7 +219,7 @@ class SimulatedBackend:
     def _audit(self, world: AuditedWorld) -> str:
         with world.auditing():
             description = "a stable cluster; end the faults before `audit`"
-            self._run_until(world.calm, AUDIT_WITHIN_US, description)
+            self._run_until(world.is_stable, AUDIT_WITHIN_US, description)
             audits = world.players.audits
             world.players.audit()
             description = "the audit to finish"

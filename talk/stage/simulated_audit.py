@@ -27,14 +27,16 @@ class AuditedWorld(WatchedWorld):
         finally:
             self._auditing = False
 
-    def calm(self) -> bool:
-        return super().calm() or (self._auditing and self._is_stable_without_one_node())
+    def is_stable(self) -> bool:
+        return super().is_stable() or (self._auditing and self._is_stable_without_one_node())
 
     def _is_stable_without_one_node(self) -> bool:
         """Return whether the only fault is one killed node, and the other nodes have finished their
         partition transfers and keep hints only for that node.
         """
-        faults = [episode for episode in self.faults.in_force() if episode.kind not in HARMLESS]
+        faults = [
+            episode for episode in self.faults.active_episodes() if episode.kind not in HARMLESS
+        ]
         if self.setup.architecture != "masterless" or [fault.kind for fault in faults] != ["kill"]:
             return False
         hosts = (self.world.host(name) for name in self.faults.expected)

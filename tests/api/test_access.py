@@ -101,7 +101,9 @@ def test_commands_read_the_token_from_the_environment_or_a_file(
         assert http_client.token_header() == {"Authorization": f"Bearer {token}"}
     monkeypatch.setenv("MASTERLESS_TOKEN", WRITE)
     assert http_client.read_env_token() == WRITE
-    monkeypatch.setenv("MASTERLESS_TOKEN", f"{WRITE}\r\n")  # As passed to a container.
+    monkeypatch.setenv(
+        "MASTERLESS_TOKEN", f"{WRITE}\r\n"
+    )  # A container secret can end in a newline.
     assert http_client.read_env_token() == WRITE
 
 
@@ -136,7 +138,7 @@ async def test_http_api_serves_tls(tmp_path: Path) -> None:
 async def test_renewed_certificate_is_used_without_a_restart(
     tmp_path: Path, old_rsa: bool, new_rsa: bool
 ) -> None:
-    """The old pair stays in use until the new key is written, and if the files are damaged."""
+    """The old certificate is served until the new key is written, or if the files are damaged."""
     first, later = datetime(2030, 1, 1, tzinfo=UTC), datetime(2030, 3, 1, tzinfo=UTC)
     (tmp_path / "new").mkdir()
     files = certificate(tmp_path, first, rsa_key=old_rsa)

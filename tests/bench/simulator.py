@@ -93,7 +93,7 @@ def many(nodes: int, virtual_s: int = 30) -> tuple[float, float]:
     epoch = START // EPOCH_US + 1
     hosts = [world.host(f"n{index}") for index in range(1, nodes + 1)]
     claims = tuple(
-        Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.window)
+        Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.http_address)
         for h in sorted(hosts, key=lambda h: h.name)
     )
     # Every node starts with the current incarnation of every member, so no node has to join.

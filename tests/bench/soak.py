@@ -288,7 +288,7 @@ class Judges:
         try:
             judge()
         except InvariantBrokenError as error:
-            self.broken.add(f"{error.judge}: {error.sentence}")
+            self.broken.add(f"{error.check}: {error.message}")
 
 
 async def suffer(
@@ -301,7 +301,7 @@ async def suffer(
         cluster.begin(fault)
         done[fault.kind] += 1
         try:
-            await asyncio.sleep(fault.lasts / SECOND)
+            await asyncio.sleep(fault.duration_us / SECOND)
         finally:
             cluster.end(fault)
 

@@ -167,7 +167,7 @@ def test_reminders_cannot_accumulate_without_bound() -> None:
     show = start()
     open_room(show, "r")
     show.say("n1", "r", {"run": "[room.remind(f'#{n}', 99) for n in range(REMINDERS_MAX)]"})
-    assert len(show.processes("r")[0][1].words) == REMINDERS_MAX
+    assert len(show.processes("r")[0][1].timers) == REMINDERS_MAX
     show.say("n1", "r", {"run": "room.remind('#0', 99)"})
     assert show.refused("n1", "r", {"run": "room.remind('', 99)"}).error == "crashed"
 

@@ -73,7 +73,7 @@ def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
     show.open("n1", ROOM)
     world.run(0.1)
     ((home, process),) = show.processes(ROOM)
-    checkpoint = process.record(process.behaviour.checkpoint(process.safe))
+    checkpoint = process.record(process.behaviour.checkpoint(process.saved_state))
     value = encode_checkpoint(replace(checkpoint, token=HIGHER))
     sibling = Sibling("n9.1.1", 1, value, CONTENT_TYPE, world.now)
     record = Record(Versions({**process.context, sibling.actor: 1}, (sibling,)))

@@ -126,7 +126,7 @@ def test_quiz_round_trips_through_a_checkpoint(
 ) -> None:
     for state in play(history).states:
         assert QUIZ.restored(QUIZ.checkpoint(state)) == state
-        assert len(state.given) <= REMEMBERED_QUESTIONS
+        assert len(state.answered) <= REMEMBERED_QUESTIONS
 
 
 @given(histories)

@@ -93,7 +93,7 @@ def test_state_handed_over_during_a_name_claim_is_kept() -> None:
         assert show.answer(other, "room-7", "ada") == 10
         owners = show.world.node(other).placement.ring.owners[partition]
         slow = next(n for n in owners if n not in (home, show.runner("room-7")))
-        show.world.pause(slow)  # slows down the name claim
+        show.world.pause(slow)  # Slow down the claim of the room name.
         show.world.start(home, (other,))
         back = show.world.node(home)
         show.world.until(lambda node=back: "room-7" in node.rooms.running, 5, "it is home again")
@@ -157,7 +157,7 @@ def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None
     asked = show.world.ask(asker, RoomRequest("room-7", "call", body, again=True))
     rooms = show.world.node(asker).rooms
     ((number, call),) = getattr(rooms.router, "_calls").items()  # noqa: B009
-    show.world.until(lambda: call.doubted, 5, "its home is given up, and it is asked again")
+    show.world.until(lambda: call.maybe_applied, 5, "its home is given up, and it is asked again")
     full = Refusal(503, "mailbox full", "not done: 4 messages wait in room-7, try again later")
     rooms.on_message(RoomAnswer(number, full), home)
     show.world.until(lambda: asked in show.world.replies, 1, "it is answered")

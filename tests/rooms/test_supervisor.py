@@ -26,7 +26,7 @@ FIRST, SECOND_LIFE = Token(1, NodeId("n1"), 1), Token(2, NodeId("n1"), 1)
 def crashes(
     supervisor: Supervisor, rooms: list[str], every: int = 10 * MS, start: int = 0
 ) -> list[SupervisorDecision]:
-    return [supervisor.exited(room, start + i * every) for i, room in enumerate(rooms)]
+    return [supervisor.on_crash(room, start + i * every) for i, room in enumerate(rooms)]
 
 
 def test_fourth_crash_in_five_seconds_escalates() -> None:
@@ -48,7 +48,7 @@ def test_restart_window_includes_its_boundary() -> None:
     for passed, expected in ((5 * SECOND, Escalate(4)), (5 * SECOND + 1, Restart(3))):
         supervisor = Supervisor(CONFIG)
         crashes(supervisor, ["a", "b", "c"], every=SECOND)
-        assert supervisor.exited("d", passed) == expected
+        assert supervisor.on_crash("d", passed) == expected
 
 
 def test_escalation_resets_the_restart_window() -> None:
@@ -78,12 +78,12 @@ def test_quiet_window_resets_all_limits() -> None:
 def test_room_whose_only_crash_exceeds_the_limit_is_restarted() -> None:
     supervisor = Supervisor(CONFIG)
     crashes(supervisor, ["poison"] * 15)
-    assert isinstance(supervisor.exited("bystander", SECOND), Restart)
-    assert supervisor.exited("poison", SECOND + MS) == GiveUp(4)
+    assert isinstance(supervisor.on_crash("bystander", SECOND), Restart)
+    assert supervisor.on_crash("poison", SECOND + MS) == GiveUp(4)
 
 
 def test_supervisor_with_zero_restarts_gives_up_immediately() -> None:
-    assert Supervisor(replace(CONFIG, restarts_max=0)).exited("room-7", 0) == GiveUp(1)
+    assert Supervisor(replace(CONFIG, restarts_max=0)).on_crash("room-7", 0) == GiveUp(1)
 
 
 def otp(times: list[int], intensity: int, period: int) -> list[bool]:
@@ -112,7 +112,7 @@ def test_decisions_match_two_nested_otp_supervisors(
     for gap, room in history:
         now += gap
         times.append(now)
-        verdicts.append(supervisor.exited(room, now))
+        verdicts.append(supervisor.on_crash(room, now))
         if isinstance(verdicts[-1], GiveUp):
             break
     level_1 = otp(times, intensity, CONFIG.restarts_window_us)
@@ -150,7 +150,7 @@ def test_supervisor_gives_up_only_on_the_room_with_the_most_crashes(
         now += gap
         lately = [(at, r) for at, r in lately if now - at <= CONFIG.restarts_window_us]
         lately = [*lately, (now, room)][-16:]
-        if isinstance(supervisor.exited(room, now), GiveUp):
+        if isinstance(supervisor.on_crash(room, now), GiveUp):
             crashed = [r for _, r in lately]
             assert crashed.count(room) == max(crashed.count(r) for r in crashed)
             lately = [(at, r) for at, r in lately if r != room]

@@ -41,7 +41,7 @@ def main() -> int:
         )
         broken = run_trial(options).broken
         failures += broken is not None
-        verdict = "ok" if broken is None else f"FAILED {broken.judge}: {broken.sentence}"
+        verdict = "ok" if broken is None else f"FAILED {broken.check}: {broken.message}"
         cpu_s = time.process_time() - began
         print(f"{seed} {faults} {architecture} {cpu_s:.2f} s {verdict}", flush=True)
     print(f"{failures} of {len(runs)} runs failed")

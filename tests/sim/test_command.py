@@ -186,24 +186,24 @@ def test_first_diverging_input_of_two_runs_is_reported() -> None:
 @pytest.mark.slow
 def test_shrinking_keeps_only_the_episodes_that_cause_the_violation() -> None:
     order = TrialOrder(4, "hell", 40 * SECOND, nodes=6)
-    whole = execute_trial_order(replace(order, lasting_us=SECOND)).result
+    whole = execute_trial_order(replace(order, duration_us=SECOND)).result
 
     def run_it(tried: TrialOrder) -> Result:
         """Fake a run that fails whenever episodes 3 and 7 both run for 10 s."""
         only = tried.only if tried.only is not None else tuple(range(1, 31))
         broken = None
-        if {3, 7} <= set(only) and tried.lasting_us >= 10 * SECOND:
+        if {3, 7} <= set(only) and tried.duration_us >= 10 * SECOND:
             broken = Broken("survival", "gone", 10 * SECOND, ())
         episodes = tuple(replace(first_episode, number=number) for number in only)
-        options = replace(whole.options, only=tried.only, lasting_us=tried.lasting_us)
+        options = replace(whole.options, only=tried.only, duration_us=tried.duration_us)
         return replace(whole, options=options, episodes=episodes, broken=broken)
 
-    first_episode = execute_trial_order(replace(order, lasting_us=20 * SECOND)).result.episodes[0]
+    first_episode = execute_trial_order(replace(order, duration_us=20 * SECOND)).result.episodes[0]
     tries: list[int] = []
     search = Shrink(order, run_it(order), run_it, lambda count, _best: tries.append(count))
     found, result = search.search()
     assert found.only == (3, 7)
-    assert found.lasting_us == 10 * SECOND
+    assert found.duration_us == 10 * SECOND
     assert result.broken is not None
     assert len(tries) <= 60
 

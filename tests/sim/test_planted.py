@@ -43,7 +43,7 @@ def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
         with plant():
             sick = run_trial(draw_options(seed, faults, LASTING_US))
         if sick.broken is not None:
-            assert sick.broken.judge == judge, f"seed {seed}: {sick.broken.sentence}"
+            assert sick.broken.check == judge, f"seed {seed}: {sick.broken.message}"
             well = run_trial(draw_options(seed, faults, LASTING_US))
             assert well.broken is None, f"seed {seed}: {well.broken}"
             return

@@ -186,11 +186,11 @@ def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
 def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int) -> None:
     # Of two replicas with the write, one is silent and one returns just before the read completes.
     result = run_trial(draw_options(seed, "hangs", 30 * SECOND))
-    assert result.broken is None, result.broken.sentence
+    assert result.broken is None, result.broken.message
 
 
 def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> None:
     # From `sim --faults lost --seed 22`: the node dies right after its first start, on an empty
     # disk, and accepts messages only from the cluster of its seeds.
     result = run_trial(draw_options(22, "lost", 12 * SECOND, rooms=0))
-    assert result.broken is None, result.broken.sentence
+    assert result.broken is None, result.broken.message

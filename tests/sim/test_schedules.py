@@ -50,7 +50,7 @@ def test_fewer_than_w_nodes_ever_lose_a_disk(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(10))
 def test_shorter_run_has_a_prefix_of_the_faults_of_a_longer_run(seed: int) -> None:
     long = draw_options(seed, "hell", MINUTE)
-    short = replace(long, lasting_us=20 * SECOND)
+    short = replace(long, duration_us=20 * SECOND)
     count = len(draw_episodes(short))
     assert draw_episodes(short) == draw_episodes(long)[:count]
 
@@ -64,10 +64,10 @@ def test_only_a_kill_without_overlapping_faults_is_clean() -> None:
 
     hand.begun = [
         begun("kill", 1, 3),
-        begun("kill", 10, 1),  # restarts before the detection deadline
+        begun("kill", 10, 1),  # The node restarts before it must be detected.
         begun("kill", 20, 4),
-        begun("pause", 21, 1),  # masks the previous kill
-        begun("kill", 26, 3),  # also masked by the pause
+        begun("pause", 21, 1),  # This fault overlaps the previous kill.
+        begun("kill", 26, 3),  # The pause overlaps this kill too.
         begun("kill", 40, 3),
     ]
 
@@ -76,7 +76,7 @@ def test_only_a_kill_without_overlapping_faults_is_clean() -> None:
         return [kill.number for _, kill in found]
 
     world.run(start + 41 * SECOND)
-    assert clean() == [1]  # the last kill has not reached its detection deadline
+    assert clean() == [1]  # The last kill's deadline hasn't passed.
     world.run(start + 42 * SECOND)
     assert clean() == [1, 40]
 

@@ -25,7 +25,7 @@ def test_hell_schedule_violates_no_invariant_on_many_seeds() -> None:
     with Sweep(os.cpu_count() or 1, twice=True) as crew:
         for order, answer, differ in crew.play(orders):
             if answer.result.broken is not None:
-                failures.append(f"seed {order.seed}: {answer.result.broken.sentence}")
+                failures.append(f"seed {order.seed}: {answer.result.broken.message}")
             if differ is not None:
                 failures.append(f"seed {order.seed} is not deterministic at input {differ.index}")
     assert failures == []

@@ -1,4 +1,4 @@
-"""The shapes of SWIM's, Serf's and Lifeguard's published figures, on small simulated clusters.
+"""Tests that small simulated clusters show the trends published for SWIM, Serf and Lifeguard.
 
 `python -m tests.bench.swim_figures` prints the figures themselves.
 """
@@ -60,7 +60,7 @@ def test_lifeguard_has_fewer_false_positives_than_swim() -> None:
     found = {v: [accusations(stress, lifeguard(v), seed) for seed in (1, 2)] for v in tried}
     wrong = {variant: sum(run.all for run in runs) for variant, runs in found.items()}
     believed = {variant: sum(run.healthy for run in runs) for variant, runs in found.items()}
-    for count in (wrong, believed):  # at all observers, and at healthy observers only
+    for count in (wrong, believed):  # Counts for all observers, and for healthy observers.
         assert count["SWIM"] >= 100, count
         assert count["Lifeguard"] * 50 <= count["SWIM"], count
         assert count["LHA-Suspicion"] <= count["SWIM"], count

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.facts import Fact, RoomStarted
-from cluster.sim.invariants.rooms import running
+from cluster.sim.invariants.rooms import room_processes
 from cluster.sim.options import NAMES, REPORTED_FAILURE_NODES, FaultsName, draw_options
 from cluster.sim.schedules import REPORTED_FAILURES, draw_episodes
 from cluster.sim.trial import Trial
@@ -24,12 +24,12 @@ def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
     rooms = ROOMS * (seed % 2)
     trial = Trial(draw_options(seed, faults, LASTING_US, rooms=rooms))
     result = trial.run()
-    broken = result.broken and f"{result.broken.judge}: {result.broken.sentence}"
+    broken = result.broken and f"{result.broken.check}: {result.broken.message}"
     assert not broken, "\n".join([*result.options.lines(), broken])
     assert result.operations["ok"] > 0
     assert all(result.checked[judge] for judge in ("answers", "dots", "exact", "facts", "outcomes"))
     if rooms:
-        assert result.spoken["ok"] > 20
+        assert result.room_operations["ok"] > 20
         assert all(result.checked[judge] for judge in ("names", "scores", "tokens"))
         assert len(trial.rooms.names.open) >= ROOMS // 2
 
@@ -49,7 +49,7 @@ def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
     assert all(plans.values())
     assert len({str(found) for found in plans.values()}) == len(plans)
     for failure in REPORTED_FAILURES.values():
-        assert failure.there
+        assert failure.summary
         assert all("/issues/" in report for report in failure.reports)
 
 
@@ -62,7 +62,7 @@ def test_long_partition_runs_the_same_rooms_on_both_sides() -> None:
     def look(fact: Fact) -> None:
         if isinstance(fact.payload, RoomStarted):
             room = fact.payload.room
-            serving = [p for _, p in running(trial.world, room) if p.status == "serving"]
+            serving = [p for _, p in room_processes(trial.world, room) if p.status == "serving"]
             twins.update([room] if len(serving) > 1 else [])
 
     trial.world.watchers.append(look)

@@ -93,7 +93,7 @@ def test_missing_safeguard_is_found(
             plant(patch)
             broken = run_seed(seed).broken
         if broken is not None:
-            assert broken.code in codes, f"seed {seed}: {broken.sentence}"
+            assert broken.code in codes, f"seed {seed}: {broken.message}"
             assert run_seed(seed).broken is None
             return
     pytest.fail(f"none of {TRIES_MAX} seeds found the missing safeguard")

@@ -39,7 +39,7 @@ def test_wording_of_manual_faults() -> None:
     session.watched.world.run(START + SECOND)
     for command, text in RESPONSES:
         response = session.answer(command)
-        assert (response.said or response.refused) == text
+        assert (response.message or response.refused) == text
 
 
 def test_wording_of_a_timeout() -> None:

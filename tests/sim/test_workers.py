@@ -97,6 +97,6 @@ def test_worker_exits_with_its_parent_even_when_busy(busy: bool) -> None:
     ) as worker:
         assert worker.stdin is not None
         if busy:
-            worker.stdin.write(b"\0\0\0\x01q\x64")  # 100 s
+            worker.stdin.write(b"\0\0\0\x01q\x64")  # Request 100 seconds of work.
         worker.stdin.close()
         assert worker.wait(20) == ORPHANED

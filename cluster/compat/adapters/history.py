@@ -58,7 +58,7 @@ def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
 
 def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperation, ...]:
     for op in history.operations.values():  # A program that edits an `Op` doesn't set this field.
-        op.retried = op.changes and op.outcome == "ok" and op.unsure > 1
+        op.retried = op.changes and op.outcome == "ok" and op.unrejected_tries > 1
     return tuple(op for op in operations(history) if typed_too or not history.updates(op.key))
 
 

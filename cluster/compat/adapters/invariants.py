@@ -137,7 +137,7 @@ class Incidents(IncidentInvariant):
 
 class Readable(_Listener, OwnerInvariant):
     def __init__(self, world: World, history: KeyLog) -> None:
-        super().__init__(replace(_inputs(world, history), gentle=True))
+        super().__init__(replace(_inputs(world, history), failure_free=True))
 
     hear = OwnerInvariant.on_fact
 

@@ -319,7 +319,7 @@ def begin_deed(
     points: int = 0,
 ) -> Deed:
     record = RoomOperation(
-        0, 0, "call", room, at, repeatable=False, who=client, wish=what, question=question
+        0, 0, "call", room, at, repeatable=False, sender=client, action=what, question=question
     )
     record.points = points
     return views(self, [self.begin(record)])[0]
@@ -327,7 +327,9 @@ def begin_deed(
 
 def _by_room(wish: str) -> Any:
     def get(log: OperationLog[RoomOperation]) -> dict[str, list[Deed]]:
-        groups = {room: [op for op in ops if op.wish == wish] for room, ops in log.changes.items()}
+        groups = {
+            room: [op for op in ops if op.action == wish] for room, ops in log.changes.items()
+        }
         return {room: views(log, records) for room, records in groups.items() if records}
 
     return property(get)
@@ -339,7 +341,7 @@ answers, cheers = _by_room("answer"), _by_room("cheer")
 def _opened(log: Any) -> dict[str, None]:
     rooms: dict[str, None] = vars(log).setdefault("_old_opened", {})
     records = log.operations.values()
-    rooms.update((op.key, None) for op in records if op.wish == "open" and op.outcome == "ok")
+    rooms.update((op.key, None) for op in records if op.action == "open" and op.outcome == "ok")
     return rooms
 
 

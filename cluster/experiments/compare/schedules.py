@@ -268,7 +268,7 @@ class ScheduledClients(KeyClients):
     """
 
     tries_max = 1
-    late_counts = False
+    counts_late_acks = False
 
     def __init__(
         self, nodes: Nodes, names: list[str], plan: tuple[PlannedRequest, ...], load: Load
@@ -336,7 +336,7 @@ class ScheduledClients(KeyClients):
 
     # --- one operation -------------------------------------------------------------------------
 
-    def choose(self, rng: Random) -> str:
+    def choose_node(self, rng: Random) -> str:
         """Choose a random node that accepts connections, preferring nodes without a recent timeout."""
         accepting = [name for name in self.names if self.nodes.takes(name)]
         responsive = [
@@ -345,14 +345,14 @@ class ScheduledClients(KeyClients):
         candidates = responsive or accepting
         return candidates[rng.randrange(len(candidates))] if candidates else ""
 
-    def silent(self, name: str) -> None:
+    def on_timeout(self, name: str) -> None:
         self._avoid_until[name] = self.nodes.now + AVOID_NODE_US
 
     def give_up(self, operation: KeyOperation) -> None:
         """Record that the client stopped waiting for an operation. A read is recorded as failed. A
         write that might have been applied is recorded as having an unknown outcome.
         """
-        unsure = operation.changes and operation.unsure
+        unsure = operation.changes and operation.unrejected_tries
         self.log.end(operation, "maybe" if unsure else "failed", self.now)
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:

@@ -186,7 +186,7 @@ class ComparedCluster:
         encoded_keys = [key.encode() for key in keys]
 
         def settled() -> bool:
-            return self.is_stable() and not self.cluster.differing(encoded_keys)
+            return self.is_stable() and not self.cluster.divergent_keys(encoded_keys)
 
         try:
             return self.cluster.wait(

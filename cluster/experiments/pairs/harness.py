@@ -209,7 +209,9 @@ class QuizRooms:
         """Return the total points that a quiz room reports, and the raw response. The request is
         sent to the node `node`.
         """
-        (answer,) = self._cluster.ask_all([(node, room_call(room, {"scores": {}}, again=True))])
+        (answer,) = self._cluster.ask_all(
+            [(node, room_call(room, {"scores": {}}, idempotent=True))]
+        )
         response = answer.response
         if not isinstance(response, RoomResponse):
             raise NotReachedError(f"{room} did not respond through {node}: {response}")

@@ -62,7 +62,7 @@ class TriedOperation(ClientOperation):
     repeatable: bool = True
     """Whether the operation is idempotent, so that it can be retried after an unknown outcome."""
     tries: int = 0
-    unsure: int = 0
+    unrejected_tries: int = 0
     """Number of attempts that were sent and not definitely rejected."""
     refused: bool = False
     """Whether the latest response was a rejection."""
@@ -113,7 +113,7 @@ class Clients(Generic[Tried]):
 
     # --- hooks for subclasses --------------------------------------------------------------------
 
-    def choose(self, rng: Random) -> str:
+    def choose_node(self, rng: Random) -> str:
         """Return the node for the next attempt, or "" if no node is available."""
         return rng.choice(self.names)
 
@@ -135,12 +135,12 @@ class Clients(Generic[Tried]):
         """Handle a response, which may be late. `response` is None if the node died first."""
         raise NotImplementedError
 
-    def silent(self, name: str) -> None:
+    def on_timeout(self, name: str) -> None:
         """Handle a timeout of an attempt on the node `name`."""
 
     def give_up(self, operation: Tried) -> None:
         """Record that the client abandoned an operation without an acknowledgement."""
-        self.log.end(operation, "maybe" if operation.unsure else "failed", self.now)
+        self.log.end(operation, "maybe" if operation.unrejected_tries else "failed", self.now)
 
     # --- attempts --------------------------------------------------------------------------------
 
@@ -155,7 +155,7 @@ class Clients(Generic[Tried]):
             return
 
         def after_attempt(_operation: Tried) -> None:
-            may_repeat = operation.repeatable or not operation.unsure
+            may_repeat = operation.repeatable or not operation.unrejected_tries
             should_retry = operation.tries < self.tries_max and may_repeat and not self.stopped
             if operation.outcome != "ok" and should_retry:
                 if pause_us := self.pause_us(rng, operation):
@@ -172,7 +172,7 @@ class Clients(Generic[Tried]):
                 self.give_up(operation)
                 then(operation)
             else:
-                self.send_request(self.choose(rng), operation, request, after_attempt)
+                self.send_request(self.choose_node(rng), operation, request, after_attempt)
 
         next_try()
 
@@ -202,7 +202,7 @@ class Clients(Generic[Tried]):
 
         def on_timeout() -> None:
             if not finished:
-                self.silent(name)
+                self.on_timeout(name)
                 finish(NoResponse("timeout"))
 
         def on_response(response: Response | None) -> None:
@@ -216,7 +216,7 @@ class Clients(Generic[Tried]):
         if not name or not self.nodes.takes(name):
             self.nodes.after(REFUSED_US, lambda: finish(NoResponse("refused")))
             return
-        operation.unsure += 1
+        operation.unrejected_tries += 1
         self.unanswered += 1
         self.nodes.after(self.timeout_us(operation), on_timeout)
         self.nodes.ask(name, request, on_response)

@@ -54,9 +54,9 @@ class KeyOperation(TriedOperation):
     context: Context = field(default_factory=dict[str, int])
     read: Versions | None = None
     """The versions that a read returned."""
-    after: Context | None = None
+    acked_context: Context | None = None
     """The record's causal context after the write, as reported by the acknowledgement."""
-    proof: tuple[NodeId, ...] = ()
+    acked_by: tuple[NodeId, ...] = ()
     """The replicas that had persisted the write when it was acknowledged."""
     timeout_us: int | None = None
     """The timeout of each attempt, if it differs from that of the other operations."""
@@ -120,19 +120,19 @@ class AnswerListener(Protocol):
 class KeyClients(Clients[KeyOperation]):
     """Base class for clients that operate on keys."""
 
-    late_counts = True
+    counts_late_acks = True
     """Whether an acknowledgement counts if it arrives after the client has given up."""
 
     def __init__(
-        self, nodes: Nodes, names: list[str], patience_us: int, kept_max: int | None = None
+        self, nodes: Nodes, names: list[str], timeout_us: int, kept_max: int | None = None
     ) -> None:
         self.history = KeyLog(kept_max)
         super().__init__(nodes, names, self.history)
-        self._patience_us = patience_us
+        self._timeout_us = timeout_us
         self.listeners: list[AnswerListener] = []
 
     def timeout_us(self, operation: KeyOperation) -> int:
-        return operation.timeout_us or self._patience_us
+        return operation.timeout_us or self._timeout_us
 
     def on_response(
         self,
@@ -141,12 +141,12 @@ class KeyClients(Clients[KeyOperation]):
         asked: object,  # noqa: ARG002
     ) -> None:
         op = operation
-        if op.ended and not self.late_counts:
+        if op.ended and not self.counts_late_acks:
             return
         match response:
             case WriteResponse(outcome="ok"):
                 self._acknowledged(op, ())
-                op.proof, op.after = response.replicas, response.context
+                op.acked_by, op.acked_context = response.replicas, response.context
                 for listener in self.listeners:
                     listener.wrote(op, response)
             case ReadResponse(versions=versions):
@@ -156,14 +156,14 @@ class KeyClients(Clients[KeyOperation]):
                 for listener in self.listeners:
                     listener.was_told(op, response)
             case Refusal():
-                op.unsure -= 1
+                op.unrejected_tries -= 1
             case _:
                 pass  # The outcome is unknown.
         op.refused = isinstance(response, Refusal)
-        if op.ended and op.outcome == "maybe" and not op.unsure:
+        if op.ended and op.outcome == "maybe" and not op.unrejected_tries:
             op.outcome = "failed"
         if self.public_client is None:  # The public client's attempts are all the same write.
-            op.retried = op.changes and op.outcome == "ok" and op.unsure > 1
+            op.retried = op.changes and op.outcome == "ok" and op.unrejected_tries > 1
 
     def _acknowledged(self, op: KeyOperation, values: tuple[str, ...]) -> None:
         if op.outcome != "ok":

@@ -56,21 +56,21 @@ class AnswerEntry:
 class QuizClients(KeyClients):
     """Simulated clients that write and read quiz answers while a user watches the simulation."""
 
-    late_counts = False
+    counts_late_acks = False
 
     def __init__(
         self,
         world: World,
         names: list[str],
         rooms: int,
-        calm: Callable[[], bool],
+        is_stable: Callable[[], bool],
         answers_per_s: float = 40.0,
     ) -> None:
         super().__init__(world, names, CLIENT_TIMEOUT_US, kept_max=0)
         self._every_us = round(SECOND / answers_per_s) if answers_per_s else 0
         self._world = world
         self._rooms = rooms
-        self._calm = calm
+        self._is_stable = is_stable
         self._rng = world.random.stream("players")
         self._ledger = [AnswerEntry() for _ in range(KEYS_MAX)]
         self._turn = 0
@@ -95,9 +95,9 @@ class QuizClients(KeyClients):
 
     def _tick(self) -> None:
         self._world.after(self._every_us, self._tick)
-        self.turn()
+        self.start_operation()
 
-    def turn(self) -> None:
+    def start_operation(self) -> None:
         """Start one random read or write."""
         self._turn += 1
         rng = self._rng
@@ -130,7 +130,7 @@ class QuizClients(KeyClients):
             self._attempts += 1
             if op.outcome == "ok":
                 entry.acknowledged, entry.possible = value, set()
-                entry.context = op.after or {}
+                entry.context = op.acked_context or {}
                 self.acknowledged += 1
                 self._successes += 1
             elif op.outcome == "failed":
@@ -183,7 +183,7 @@ class QuizClients(KeyClients):
 
     def _audit(self) -> None:
         self._world.after(AUDIT_US, self._audit)
-        if self._calm():
+        if self._is_stable():
             self.audit()
 
     def audit(self) -> None:
@@ -206,7 +206,7 @@ class QuizClients(KeyClients):
             entry = self._ledger[op.client]
             acceptable = {entry.acknowledged, *entry.possible}
             missing += op.outcome == "ok" and not acceptable & set(op.read_values)
-            if not remaining and self._calm():
+            if not remaining and self._is_stable():
                 self.audited, self._unreadable = len(chosen), missing
                 self.audits += 1
 
@@ -269,19 +269,19 @@ class QuizClients(KeyClients):
         argument = b'{"title": "Question %d"}' % number
         self._send_to_room(RoomRequest(room, "open", argument, "quiz"), opened)
 
-    def _join(self, room: str, turn: int) -> None:
+    def _join(self, room: str, sequence: int) -> None:
         """Send the next player message to a room. The players first join one by one, and then cheer
         and request the scores.
         """
 
         def on_reply(_response: Response | None) -> None:
-            self._world.after(ROOM_EVERY_US, lambda: self._join(room, turn + 1))
+            self._world.after(ROOM_EVERY_US, lambda: self._join(room, sequence + 1))
 
-        player = turn % 24 + 1
+        player = sequence % 24 + 1
         message = b'{"join": {"player": "player %d"}}' % player
-        if turn > 24:
+        if sequence > 24:
             message = b'{"scores": {}}'
-        if turn > 24 and turn % 3 == 0:
+        if sequence > 24 and sequence % 3 == 0:
             request = RoomRequest(room, "cast", b'{"cheer": {"player": "player %d"}}' % player)
         else:
             request = RoomRequest(room, "call", message, again=True)

@@ -14,11 +14,11 @@ from cluster.effects import Response
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms.quiz import CHOICES_MAX
 from cluster.sim.clients.base import Clients, TriedOperation
-from cluster.sim.options import RoomsDrawn, SimulatedRoom
+from cluster.sim.options import RoomWorkload, SimulatedRoom
 from cluster.sim.simulator import World
 from cluster.values.rooms import NO_TOKEN, Token
 
-RoomWish = Literal["open", "ask", "join", "answer", "cheer", "scores", "crash", "close"]
+RoomAction = Literal["open", "ask", "join", "answer", "cheer", "scores", "crash", "close"]
 CHOICES: Final = 4
 """Number of choices per question. The room and question number determine the correct one."""
 POINTS: Final = 9
@@ -45,9 +45,9 @@ OPENING_SPEEDUP: Final = 10
 class RoomOperation(TriedOperation):
     """One client operation on a room. `key` is the room's name."""
 
-    who: str = ""
+    sender: str = ""
     """Name of the host or player that sent the operation."""
-    wish: RoomWish = "scores"
+    action: RoomAction = "scores"
     """The kind of operation."""
     question: int = 0
     points: int = 0
@@ -58,7 +58,7 @@ class RoomOperation(TriedOperation):
     """Fencing token of the room process that responded."""
 
 
-def right(room: str, number: int) -> int:
+def correct_choice(room: str, number: int) -> int:
     """Return the index of the correct answer to a quiz question. The index is computed from the
     room's name and the question's number.
     """
@@ -97,13 +97,13 @@ class RoomClients(Clients[RoomOperation]):
     keeps_trying = True
 
     def __init__(
-        self, world: World, drawn: RoomsDrawn, names: list[str], listener: RoomListener
+        self, world: World, workload: RoomWorkload, names: list[str], listener: RoomListener
     ) -> None:
         super().__init__(world, names)
         self._world = world
-        self._drawn = drawn
+        self._workload = workload
         self._listener = listener
-        self.rooms: dict[str, SimulatedRoom] = {room.name: room for room in drawn.rooms()}
+        self.rooms: dict[str, SimulatedRoom] = {room.name: room for room in workload.rooms()}
         self.opened: dict[str, None] = {}
         """The rooms whose opening was acknowledged."""
         self._numbers: dict[str, int] = {}
@@ -117,9 +117,9 @@ class RoomClients(Clients[RoomOperation]):
 
     def start(self) -> None:
         self._to_open = dict.fromkeys(self.rooms)
-        for number in range(1, self._drawn.hosts + 1):
+        for number in range(1, self._workload.hosts + 1):
             self._start_client(f"host{number}", lambda rng, n=number: self._run_host(n, rng))
-        for number in range(1, self._drawn.players + 1):
+        for number in range(1, self._workload.players + 1):
             self._start_client(f"p{number}", lambda rng, n=number: self._run_player(n, rng))
 
     def _start_client(self, name: str, then: Callable[[Random], None]) -> None:
@@ -128,22 +128,22 @@ class RoomClients(Clients[RoomOperation]):
         self.nodes.after(rng.randrange(SECOND), lambda: then(rng))
 
     def _after_think_time(self, rng: Random, speedup: int, then: Callable[[Random], None]) -> None:
-        think = int(rng.expovariate(1) * self._drawn.think_us) // speedup
+        think = int(rng.expovariate(1) * self._workload.think_us) // speedup
         self.nodes.after(think + 1, lambda: then(rng))
 
     def _start_operation(
         self,
         client: str,
-        wish: RoomWish,
+        action: RoomAction,
         request: RoomRequest,
         rng: Random,
         then: Done,
         *,
-        again: bool = False,
+        idempotent: bool = False,
         question: int = 0,
         points: int = 0,
     ) -> None:
-        """Record a new client operation and send its request to a room. `again` marks the request
+        """Record a new client operation and send its request to a room. `idempotent` marks the request
         as idempotent, which allows retries.
         """
         op = RoomOperation(
@@ -152,9 +152,9 @@ class RoomClients(Clients[RoomOperation]):
             kind="call",
             key=request.room,
             invoked=self.now,
-            repeatable=again,
-            who=client,
-            wish=wish,
+            repeatable=idempotent,
+            sender=client,
+            action=action,
             question=question,
             points=points,
         )
@@ -165,7 +165,7 @@ class RoomClients(Clients[RoomOperation]):
     def _run_host(self, number: int, rng: Random) -> None:
         if self.stopped:
             return
-        own_rooms = list(self.rooms.values())[number - 1 :: self._drawn.hosts]
+        own_rooms = list(self.rooms.values())[number - 1 :: self._workload.hosts]
         closed = [room for room in own_rooms if room.name in self._to_open]
         speedup = OPENING_SPEEDUP if closed else 1
         on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
@@ -196,7 +196,7 @@ class RoomClients(Clients[RoomOperation]):
             on_done(op)
 
         request = RoomRequest(room.name, "open", b"{}", "quiz", room.keep)
-        self._start_operation(host, "open", request, rng, opened, again=True)
+        self._start_operation(host, "open", request, rng, opened, idempotent=True)
 
     def _pose_question(self, host: str, room: str, rng: Random, on_done: Done) -> None:
         number = self._latest_question.get(room, 0) + 1
@@ -205,13 +205,13 @@ class RoomClients(Clients[RoomOperation]):
             "number": number,
             "question": "?",
             "choices": [str(choice) for choice in range(CHOICES)],
-            "right": right(room, number),
+            "right": correct_choice(room, number),
             "points": points(room, number),
         }
         if rng.random() < 1 / 2:
             question["closes_ms"] = rng.randint(200, 20_000)
-        request = room_call(room, {"ask": question}, again=True)
-        self._start_operation(host, "ask", request, rng, on_done, again=True, question=number)
+        request = room_call(room, {"ask": question}, idempotent=True)
+        self._start_operation(host, "ask", request, rng, on_done, idempotent=True, question=number)
 
     # --- players --------------------------------------------------------------------------------
 
@@ -239,23 +239,30 @@ class RoomClients(Clients[RoomOperation]):
             )
         elif roll < CHEERS + JOINS + SCORE_REQUEST_FRACTION or answered.get(room, 0) >= question:
             self._start_operation(
-                name, "scores", room_call(room, {"scores": {}}, again=True), rng, on_done
+                name, "scores", room_call(room, {"scores": {}}, idempotent=True), rng, on_done
             )
         else:
             answered[room] = question
-            self._submit_answer(name, room, question, rng, on_done, again=number % 2 == 0)
+            self._submit_answer(name, room, question, rng, on_done, idempotent=number % 2 == 0)
 
     def _submit_answer(
-        self, player: str, room: str, number: int, rng: Random, on_done: Done, *, again: bool
+        self, player: str, room: str, number: int, rng: Random, on_done: Done, *, idempotent: bool
     ) -> None:
-        choice = right(room, number)
+        choice = correct_choice(room, number)
         worth = points(room, number)
         if rng.random() >= RIGHT:
             choice, worth = (choice + 1) % CHOICES, 0
         body = {"answer": {"player": player, "question": number, "choice": choice}}
-        request = room_call(room, body, again=again)
+        request = room_call(room, body, idempotent=idempotent)
         self._start_operation(
-            player, "answer", request, rng, on_done, again=again, question=number, points=worth
+            player,
+            "answer",
+            request,
+            rng,
+            on_done,
+            idempotent=idempotent,
+            question=number,
+            points=worth,
         )
 
     # --- responses ------------------------------------------------------------------------------
@@ -282,22 +289,22 @@ class RoomClients(Clients[RoomOperation]):
                 if op.outcome != "ok":
                     self.log.end(op, "ok", self.now)
                 op.token = max(op.token, response.token)
-                if op.wish == "open":
+                if op.action == "open":
                     self.opened[op.key] = None
-                elif op.wish == "answer":
+                elif op.action == "answer":
                     reply = json.loads(response.reply)
                     op.counted = op.counted or "right" in reply
                 self._listener.told(asked, op, response)
             case Refusal(status=status):
                 if status != 504:
-                    op.unsure -= 1
+                    op.unrejected_tries -= 1
                 if status in (404, 409) and not self.rooms[op.key].closes:
                     self._to_open[op.key] = None  # The room's host will reopen it.
-                if op.ended and op.outcome == "maybe" and not op.unsure:
+                if op.ended and op.outcome == "maybe" and not op.unrejected_tries:
                     op.outcome = "failed"
             case _:
                 pass  # The node died before it responded.
 
 
-def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> RoomRequest:
-    return RoomRequest(room, "call", json.dumps(body).encode(), again=again)
+def room_call(room: str, body: dict[str, Any], *, idempotent: bool = False) -> RoomRequest:
+    return RoomRequest(room, "call", json.dumps(body).encode(), again=idempotent)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
+import msgspec
 from msgspec import Struct
 
 from cluster.config import (
@@ -30,7 +31,7 @@ class Setup(Struct, frozen=True, tag="setup"):
     seed: int
     nodes: int
     faults: FaultsName = "calm"
-    lasting_us: int = 0
+    duration_us: int = msgspec.field(name="lasting_us", default=0)
     """Duration of the fault schedule, counted from when the cluster has formed."""
     rooms: int = 8
     """Number of rooms to open. It applies only to the masterless and single architectures."""
@@ -48,7 +49,7 @@ class Play(Struct, frozen=True, tag="play"):
     """Target simulated time in microseconds. A time in the past has no effect."""
     within_us: int
     """Approximate limit on real time, after which the command returns even before the target."""
-    thin: int = 1
+    sample_every: int = msgspec.field(name="thin", default=1)
     """Sampling interval for traced messages. One in this many is reported, with its send and
     receive.
     """
@@ -103,11 +104,11 @@ class WatchAnswer(Struct, frozen=True):
     now: int
     """Current simulated time, in microseconds."""
     facts: list[Fact] = []
-    said: str = ""
+    message: str = msgspec.field(name="said", default="")
     """Status message for a manual fault that was applied."""
     refused: str = ""
     """Error message for a manual fault or a step that was rejected."""
-    again: bool = False
+    restarted: bool = msgspec.field(name="again", default=False)
     """Whether the simulation has restarted, so that all earlier facts must be discarded."""
     behind: bool = False
     """Whether the time limit or the fact limit stopped the simulation before the requested time."""

@@ -49,11 +49,11 @@ class ManualFaults:
         self._undo_stack: list[Episode] = []
         """The episodes that undo can end, oldest first."""
 
-    def perform(self, act: ManualFault) -> str:
+    def perform(self, action: ManualFault) -> str:
         """Apply a fault command and return a status message. Raise `FaultRefusedError` if it is
         invalid.
         """
-        match act.verb:
+        match action.verb:
             case "add":
                 return self._add()
             case "undo":
@@ -61,18 +61,18 @@ class ManualFaults:
             case "heal":
                 return self._heal()
             case "lose":
-                return self._lose(_parse_number(act.subject))
+                return self._lose(_parse_number(action.subject))
             case "slow":
-                name, _, late_ms = act.subject.partition(",")
+                name, _, late_ms = action.subject.partition(",")
                 return self._slow(name, _parse_number(late_ms))
             case verb:
-                names = tuple(act.subject.split(","))
+                names = tuple(action.subject.split(","))
                 for name in names:
                     if name not in self._world.hosts:
                         raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
                 if verb in ("cut", "partition"):
                     return self._split(verb, names)
-                return self._apply_to_node(verb, act.subject)
+                return self._apply_to_node(verb, action.subject)
 
     def _heal(self) -> str:
         if not self._end(CUTS):
@@ -93,20 +93,20 @@ class ManualFaults:
             self._begin("loss", name, amount=percent * 10)
         return f"packet loss is now {percent} %"
 
-    def _slow(self, name: str, late_ms: int) -> str:
+    def _slow(self, name: str, delay_ms: int) -> str:
         if name not in self._world.hosts:
             raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
-        if not 0 <= late_ms <= DELAY_MS_MAX:
+        if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise FaultRefusedError(
                 f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
             )
         slow = self._end({"delay"}, name)
-        if not late_ms:
+        if not delay_ms:
             if not slow:
                 raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
             return f"removed the delay of {name}"
-        self._begin("delay", name, amount=late_ms * MS)
-        return f"packets from {name} are now delayed by {late_ms:,} ms"
+        self._begin("delay", name, amount=delay_ms * MS)
+        return f"packets from {name} are now delayed by {delay_ms:,} ms"
 
     def _split(self, verb: FaultOrder, names: tuple[str, ...]) -> str:
         if verb == "cut":
@@ -165,7 +165,7 @@ class ManualFaults:
         while f"n{number}" in self._world.hosts:
             number += 1
         self._begin("join", f"n{number}")
-        lossy = next((e for e in self._faults.in_force() if e.kind == "loss"), None)
+        lossy = next((e for e in self._faults.active_episodes() if e.kind == "loss"), None)
         if lossy is not None:
             self._begin("loss", f"n{number}", amount=lossy.amount)
         return f"added n{number}"
@@ -189,7 +189,7 @@ class ManualFaults:
         """Heal the active faults of the given kinds on one node or, by default, on all nodes.
         Return whether there were any.
         """
-        active = self._faults.in_force()
+        active = self._faults.active_episodes()
         numbers = [e.number for e in active if e.kind in kinds and name in (None, e.subject)]
         for number in numbers:
             self._faults.end(number)

@@ -105,7 +105,7 @@ class ManualRequests:
         results, self._results = self._results, []
         return results
 
-    def claims(self, fact: Fact) -> bool:
+    def caused(self, fact: Fact) -> bool:
         """Return whether an event (fact) was caused by one of the user's requests. Call this method
         for every fact, in order.
         """

@@ -102,7 +102,7 @@ STEP_MAX_US: Final = 2 * SECOND
 class WatchedWorld:
     def __init__(self, setup: Setup) -> None:
         self.setup = setup
-        options = draw_options(setup.seed, setup.faults, setup.lasting_us, setup.nodes)
+        options = draw_options(setup.seed, setup.faults, setup.duration_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
         kind = "majority" if setup.faults == "voters" else setup.architecture
         self.world = World(setup.seed, config(setup.nodes, kind, setup.profile), options.conditions)
@@ -111,7 +111,7 @@ class WatchedWorld:
         self.requests = ManualRequests(self.world)
         rooms = setup.rooms if kind in ("masterless", "single") else 0
         self.players = QuizClients(
-            self.world, self.faults.expected, rooms, self.calm, setup.answers_per_s
+            self.world, self.faults.expected, rooms, self.is_stable, setup.answers_per_s
         )
         self.done: list[tuple[int, ManualFault | ManualRequest]] = []
         """Every action that the user has performed, with its simulated time."""
@@ -125,7 +125,7 @@ class WatchedWorld:
         """
         self._views: dict[NodeId, str] = {}
         """The membership digest that each node reported last."""
-        self._thin = 1
+        self._sample_every = 1
         self._slice_us = SLICE_US[0]
         self.world.watchers.append(self._on_fact)
         start_cluster(self.world, self.faults, all_names)
@@ -136,48 +136,48 @@ class WatchedWorld:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def play(self, order: Play) -> bool:
+    def play(self, command: Play) -> bool:
         """Advance the simulation, and return whether it reached the requested time."""
-        self._thin = max(1, order.thin)
+        self._sample_every = max(1, command.sample_every)
         world, began = self.world, perf_counter_ns()
-        while world.now < order.until:
+        while world.now < command.until:
             if len(self.facts) >= FACTS_MAX:
                 return False
             before = perf_counter_ns()
-            world.run(min(order.until, world.now + self._slice_us))
+            world.run(min(command.until, world.now + self._slice_us))
             now = perf_counter_ns()
-            self._pace(now - before, order.within_us * 1_000)
-            if now - began >= order.within_us * 1_000:
-                return world.now >= order.until
+            self._pace(now - before, command.within_us * 1_000)
+            if now - began >= command.within_us * 1_000:
+                return world.now >= command.until
         return True
 
-    def _pace(self, took_ns: int, within_ns: int) -> None:
+    def _pace(self, took_ns: int, budget_ns: int) -> None:
         """Adjust the size of a simulation step, so that the real clock is checked often enough. The
         step shrinks if the last one was slow, and grows if it was fast.
         """
         least, largest = SLICE_US
-        if took_ns * 8 > within_ns:
+        if took_ns * 8 > budget_ns:
             self._slice_us = max(least, self._slice_us // 2)
-        elif took_ns * 32 < within_ns:
+        elif took_ns * 32 < budget_ns:
             self._slice_us = min(largest, self._slice_us * 2)
 
-    def step(self, order: StepOnce) -> None:
-        """Advance the simulation by one step. Depending on `order`, a step either runs until the
+    def step(self, command: StepOnce) -> None:
+        """Advance the simulation by one step. Depending on `command`, a step either runs until the
         next event that is reported to the user, or processes one internal event.
         """
-        self._thin = 1
-        until = perf_counter_ns() + order.within_us * 1_000
+        self._sample_every = 1
+        until = perf_counter_ns() + command.within_us * 1_000
         checks = 0
 
         def is_done() -> bool:
             nonlocal checks
             checks += 1
-            has_progress = len(self.facts) > 0 if order.by == "fact" else checks > 1
+            has_progress = len(self.facts) > 0 if command.by == "fact" else checks > 1
             return has_progress or perf_counter_ns() > until
 
         self.world.until(is_done, STEP_MAX_US)
 
-    def act(self, act: ManualFault | ManualRequest) -> str:
+    def act(self, action: ManualFault | ManualRequest) -> str:
         """Inject a fault or send a client request on the user's behalf. Raise `FaultRefusedError`
         if the action is invalid.
         """
@@ -185,28 +185,28 @@ class WatchedWorld:
         # which this time was reached.
         self.world.run(self.world.now)
         message = ""
-        if isinstance(act, ManualRequest):
-            self.requests.send(act)
+        if isinstance(action, ManualRequest):
+            self.requests.send(action)
         else:
-            message = self.acts.perform(act)
-        self.done.append((self.world.now, act))
+            message = self.acts.perform(action)
+        self.done.append((self.world.now, action))
         return message
 
-    def take(self) -> list[Fact]:
+    def take_facts(self) -> list[Fact]:
         """Return the events that were collected since the last call, and clear the buffer."""
         facts, self.facts = self.facts, []
         return facts
 
     # --- reporting -------------------------------------------------------------------------------
 
-    def calm(self) -> bool:
+    def is_stable(self) -> bool:
         """Return whether the cluster is stable enough to check for lost writes. No fault may be
         active, and all partition transfers and hinted handoffs must be complete.
 
         A node that has joined or finished leaving doesn't count as a fault.
         """
         nodes = {name: self.world.host(name).node for name in self.faults.expected}
-        episodes = self.faults.in_force()
+        episodes = self.faults.active_episodes()
         departed = {
             e.subject for e in episodes if e.kind == "leave" and nodes.get(e.subject) is None
         }
@@ -229,13 +229,13 @@ class WatchedWorld:
 
     def _on_fact(self, fact: Fact) -> None:
         payload = fact.payload
-        if self.requests.claims(fact):
+        if self.requests.caused(fact):
             self.facts.append(fact)
             return
         if self._sampled_nodes is not None and self._should_omit(fact):
             return
         if isinstance(payload, MessageSent | MessageReceived):
-            if payload.number % self._thin == 0:
+            if payload.number % self._sample_every == 0:
                 self.facts.append(fact)
             return
         self.facts.append(fact)
@@ -316,7 +316,9 @@ def _seed_member_lists(world: World, nodes: list[str]) -> None:
     """Store the full member list on every node's disk, so that no node has to join."""
     epoch = START // EPOCH_US + 1
     hosts = sorted((world.host(name) for name in nodes), key=lambda host: host.name)
-    claims = tuple(Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.window) for h in hosts)
+    claims = tuple(
+        Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.http_address) for h in hosts
+    )
     members = tuple(claim.name for claim in claims)
     all_partitions = tuple(range(world.config.ring.partitions))
     for index, host in enumerate(hosts):
@@ -346,21 +348,21 @@ class WatchSession:
         assert self._world is not None, "the first command must be a Setup"
         return self._world
 
-    def answer(self, order: WatchOrder) -> WatchAnswer:
-        match order:
+    def answer(self, command: WatchOrder) -> WatchAnswer:
+        match command:
             case Setup():
-                self.__init__(order)
+                self.__init__(command)
             case Play():
-                return self._play(order)
+                return self._play(command)
             case StepOnce():
                 if self._is_rewinding():
                     return self._build_response(refused=STILL_REWINDING, code="rewinding")
-                self.watched.step(order)
+                self.watched.step(command)
             case ManualFault() | ManualRequest():
-                return self._act(order)
+                return self._act(command)
             case ReplicaQuery():
                 return replace(
-                    self._build_response(), stored=stored_versions(self.watched.world, order)
+                    self._build_response(), stored=stored_versions(self.watched.world, command)
                 )
             case Rewind(to):
                 done = [(at, act) for at, act in self.watched.done if at <= to]
@@ -378,28 +380,28 @@ class WatchSession:
     ) -> WatchAnswer:
         restarted, self._restarted = self._restarted, False
         world = self.watched.world
-        facts = self.watched.take()
+        facts = self.watched.take_facts()
         results = self.watched.requests.take_results()
         return WatchAnswer(
             world.now, facts, message, refused, restarted, behind, world.handled, code, results
         )
 
-    def _play(self, order: Play) -> WatchAnswer:
-        while self._replay_queue and self._replay_queue[0][0] <= order.until:
+    def _play(self, command: Play) -> WatchAnswer:
+        while self._replay_queue and self._replay_queue[0][0] <= command.until:
             at, act = self._replay_queue[0]
-            if not self.watched.play(Play(at, order.within_us, order.thin)):
+            if not self.watched.play(Play(at, command.within_us, command.sample_every)):
                 return self._build_response(behind=True)
             self._replay_queue.pop(0)
             self.watched.act(act)
-        return self._build_response(behind=not self.watched.play(order))
+        return self._build_response(behind=not self.watched.play(command))
 
     def _is_rewinding(self) -> bool:
         return bool(self._replay_queue) or self.watched.world.now < self._rewind_target
 
-    def _act(self, act: ManualFault | ManualRequest) -> WatchAnswer:
+    def _act(self, action: ManualFault | ManualRequest) -> WatchAnswer:
         if self._is_rewinding():
             return self._build_response(refused=STILL_REWINDING, code="rewinding")
         try:
-            return self._build_response(message=self.watched.act(act))
+            return self._build_response(message=self.watched.act(action))
         except FaultRefusedError as error:
             return self._build_response(refused=str(error), code=error.code)

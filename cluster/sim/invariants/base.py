@@ -38,15 +38,15 @@ class SimConfig(Struct, frozen=True):
 
     agreed_within_us: int = 20 * SECOND
     """T1: time after healing until all nodes run and agree on the membership and the ring."""
-    filled_within_us: int = 30 * SECOND
+    transferred_within_us: int = 30 * SECOND
     """Additional time until all partition transfers have finished."""
     hints_within_us: int = 30 * SECOND
     """T2: additional time until all hints are delivered and removed from disk."""
-    named_within_us: int = 20 * SECOND
+    rooms_placed_within_us: int = 20 * SECOND
     """Additional time until every open room runs exactly once, on its home node. The same limit
     applies to any fault-free period.
     """
-    equal_within_us: int = 60 * SECOND
+    converged_within_us: int = 60 * SECOND
     """T3: additional time until all owners of each key have the same versions on disk."""
     closed_within_us: int = 15 * SECOND
     """Additional time until every incident is closed."""
@@ -58,7 +58,7 @@ class SimConfig(Struct, frozen=True):
     """Time until every live node detects a power failure, which causes no connection resets."""
     settled_before_us: int = 4 * SECOND
     """Fault-free time that must precede a crash for its detection time to be checked."""
-    look_every_us: int = SECOND
+    check_interval_us: int = SECOND
     """Interval between checks of the queue sizes."""
     facts_shown: int = 100
     """Number of facts to show before a violation."""
@@ -85,19 +85,19 @@ ViolationCode = Literal[
 
 
 class InvariantBrokenError(Exception):
-    """An invariant was violated. `judge` is the name of the failed check, which is used to
+    """An invariant was violated. `check` is the name of the failed check, which is used to
     recognize the same failure when a run is minimized.
     """
 
     def __init__(
-        self, judge: str, sentence: str, code: ViolationCode = "other", **numbers: int
+        self, check: str, message: str, code: ViolationCode = "other", **numbers: int
     ) -> None:
         """Create the error. `numbers` contains the measured and permitted values, if the violation
         has any.
         """
-        super().__init__(sentence)
-        self.judge = judge
-        self.sentence = sentence
+        super().__init__(message)
+        self.check = check
+        self.message = message
         self.code: ViolationCode = code
         self.numbers = numbers
 
@@ -121,20 +121,20 @@ class InvariantContext(Struct, frozen=True):
     log: KeyLog
     faults: Injected
     write_quorum: int
-    gentle: bool = False
+    failure_free: bool = False
     """Whether the schedule has only membership changes and no failures."""
     only_kills: bool = False
     bounds: SimConfig = SIM
 
-    def lost(self, op: KeyOperation) -> list[NodeId]:
+    def lost_replicas(self, op: KeyOperation) -> list[NodeId]:
         """Return the replicas that acknowledged a write and have since lost it to a disk fault."""
-        return [n for n in op.proof if self.faults.lost_since(n, op.invoked, op.key.encode())]
+        return [n for n in op.acked_by if self.faults.lost_since(n, op.invoked, op.key.encode())]
 
-    def excused(self, op: KeyOperation) -> bool:
+    def may_be_lost(self, op: KeyOperation) -> bool:
         """Return whether it is acceptable for this write to be lost. That is the case if injected
         faults destroyed at least as many of its replicas as the write quorum.
         """
-        return len(self.lost(op)) >= self.write_quorum
+        return len(self.lost_replicas(op)) >= self.write_quorum
 
 
 class Invariant:
@@ -143,10 +143,10 @@ class Invariant:
     name = ""
     """The name under which this invariant's checks are counted."""
 
-    def __init__(self, judged: InvariantContext) -> None:
-        self.judged = judged
-        self.world = judged.world
-        self.log = judged.log
+    def __init__(self, context: InvariantContext) -> None:
+        self.context = context
+        self.world = context.world
+        self.log = context.log
         self.checked = 0
 
     def attach(self, clients: KeyClients) -> None:
@@ -175,7 +175,7 @@ class Invariant:
     def before_heal(self) -> None:
         """Check the state after the fault phase, before the faults are healed."""
 
-    def check_key(self, key: str, versions: Versions, where: str) -> None:
+    def check_key(self, key: str, versions: Versions, location: str) -> None:
         """Check the versions that one node returns for a key after all faults are healed."""
 
     def check_all(self, final: dict[str, Versions]) -> None:

@@ -61,7 +61,7 @@ class DeletionInvariant(Invariant):
         host = self.world.hosts[name]
         record = host.disk.record(drop.partition, drop.key)
         if record is None or not covers(record.versions.context, versions.context):
-            return self.judged.faults.lost_since(name, 0, drop.key)
+            return self.context.faults.lost_since(name, 0, drop.key)
         return True
 
 
@@ -78,8 +78,8 @@ class DotInvariant(Invariant):
 
     name = "dots"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self._siblings_by_dot: dict[bytes, dict[Dot, Sibling]] = {}
 
     def on_persist(self, host: Host, persist: Persist) -> None:
@@ -116,8 +116,8 @@ class HistoryInvariant(Invariant):
 
     name = "judged"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self.excused = 0
         self.measures: Measures | None = None
         """The result of the check, or None before it has run."""
@@ -131,7 +131,7 @@ class HistoryInvariant(Invariant):
         self.checked += measures.acknowledged + measures.reads
         for loss in measures.lost:
             op = log.operations[loss.write.number]
-            if not self.judged.excused(op):
+            if not self.context.may_be_lost(op):
                 raise InvariantBrokenError(
                     "judged",
                     f"acknowledged write {op.number} of {op.key} was lost: none of the "
@@ -159,12 +159,12 @@ class SurvivalInvariant(Invariant):
 
     name = "outcomes"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self.excused = 0
         """Number of acknowledged writes that were skipped because they lost W replicas."""
 
-    def check_key(self, key: str, versions: Versions, where: str) -> None:
+    def check_key(self, key: str, versions: Versions, location: str) -> None:
         changes = self.log.changes.get(key, [])
         present = {text_of(s.value) for s in versions.siblings if s.value is not None}
         superseded = _superseded(changes)
@@ -173,15 +173,15 @@ class SurvivalInvariant(Invariant):
                 continue
             self.checked += 1
             if op.kind == "write" and op.value not in present and op.number not in superseded:
-                self._report_missing(op, where)
-            self._check_no_resurrection(op, versions, where)
+                self._report_missing(op, location)
+            self._check_no_resurrection(op, versions, location)
 
-    def _report_missing(self, op: KeyOperation, where: str) -> None:
-        lost = self.judged.lost(op)
-        if self.judged.excused(op):
+    def _report_missing(self, op: KeyOperation, location: str) -> None:
+        lost = self.context.lost_replicas(op)
+        if self.context.may_be_lost(op):
             self.excused += 1
             return
-        disks = f"it was persisted by {' '.join(op.proof)}"
+        disks = f"it was persisted by {' '.join(op.acked_by)}"
         disks += (
             f", of which only {' '.join(lost)} lost a disk"
             if lost
@@ -189,19 +189,19 @@ class SurvivalInvariant(Invariant):
         )
         raise InvariantBrokenError(
             "survival",
-            f"acknowledged write {op.number} of {op.key} is missing at {where}, and no "
+            f"acknowledged write {op.number} of {op.key} is missing at {location}, and no "
             f"later write superseded it; {disks}",
             "write-lost",
         )
 
-    def _check_no_resurrection(self, op: KeyOperation, final: Versions, where: str) -> None:
+    def _check_no_resurrection(self, op: KeyOperation, final: Versions, location: str) -> None:
         for sibling in final.siblings:
             if op.context.get(sibling.actor, 0) >= sibling.counter:
                 what = "a tombstone" if sibling.value is None else text_of(sibling.value)
                 verb = "deleted" if op.kind == "delete" else "replaced"
                 raise InvariantBrokenError(
                     "resurrection",
-                    f"{what} of {op.key} reappeared at {where}, although the acknowledged "
+                    f"{what} of {op.key} reappeared at {location}, although the acknowledged "
                     f"write {op.number} had read and {verb} that value",
                     "value-resurrected",
                 )
@@ -220,7 +220,7 @@ def _superseded(changes: list[KeyOperation]) -> set[int]:
 
 def _covers_write(change: KeyOperation, write: KeyOperation) -> bool:
     """Return whether the context of `change` covers the acknowledged attempt of `write`."""
-    return write.after is not None and covers(change.context, write.after)
+    return write.acked_context is not None and covers(change.context, write.acked_context)
 
 
 class OnceInvariant(Invariant):
@@ -242,20 +242,22 @@ class OnceInvariant(Invariant):
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         seen = response.versions.context
         for write, change in self._replaced(op.key, response.versions):
-            holders = set(write.proof).intersection(response.replicas) - {*self.judged.lost(write)}
-            has_both = bool(holders) and covers(seen, change.after or {})
+            holders = set(write.acked_by).intersection(response.replicas) - {
+                *self.context.lost_replicas(write)
+            }
+            has_both = bool(holders) and covers(seen, change.acked_context or {})
             if has_both and write.ended < change.invoked and _covers_write(change, write):
                 self._report(write, change, f"read {op.number}")
 
-    def check_key(self, key: str, versions: Versions, where: str) -> None:
+    def check_key(self, key: str, versions: Versions, location: str) -> None:
         for write, change in self._replaced(key, versions):
-            if self.judged.excused(write) or self.judged.excused(change):
+            if self.context.may_be_lost(write) or self.context.may_be_lost(change):
                 continue
             # The receipt of an unacknowledged attempt might have been on a single disk.
-            lost_since = self.judged.faults.lost_since
+            lost_since = self.context.faults.lost_since
             lost_a_disk = any(lost_since(n, write.invoked, key.encode()) for n in self.world.hosts)
             if _covers_write(change, write) or not lost_a_disk:
-                self._report(write, change, where)
+                self._report(write, change, location)
 
     def _replaced(self, key: str, versions: Versions) -> list[tuple[KeyOperation, KeyOperation]]:
         """Return the acknowledged writes in `versions` that an acknowledged change had read, each
@@ -273,10 +275,10 @@ class OnceInvariant(Invariant):
             if change.outcome == "ok" and write.number in change.dependencies
         ]
 
-    def _report(self, write: KeyOperation, change: KeyOperation, where: str) -> None:
+    def _report(self, write: KeyOperation, change: KeyOperation, location: str) -> None:
         raise InvariantBrokenError(
             self.name,
-            f"{where} shows {write.value} in {write.key}, although the acknowledged {change.kind} "
+            f"{location} shows {write.value} in {write.key}, although the acknowledged {change.kind} "
             f"{change.number} had read that value; write {write.number} took effect twice",
             "write-repeated",
         )
@@ -298,7 +300,7 @@ class OwnerInvariant(Invariant):
     name = "readable"
 
     def on_fact(self, fact: Fact) -> None:
-        if type(fact.payload) is not RingChanged or not self.judged.gentle:
+        if type(fact.payload) is not RingChanged or not self.context.failure_free:
             return
         host = self.world.hosts[fact.node]
         node = host.node

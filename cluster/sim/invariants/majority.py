@@ -78,8 +78,8 @@ class TermInvariant(Invariant):
 
     name = "terms"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self._masters: dict[int, tuple[NodeId, int]] = {}
         """The master of each term, with its boot epoch."""
 

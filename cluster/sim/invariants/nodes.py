@@ -49,7 +49,7 @@ class QueueInvariant(Invariant):
         for depth in node.hints.depths():
             _check_range(host, f"hints for {depth.target}", depth.count, hints_max)
         members = len(node.members.claims)
-        room_timers = sum(len(process.words) for process in node.rooms.running.values())
+        room_timers = sum(len(process.timers) for process in node.rooms.running.values())
         timers_max = TIMERS_BASE + TIMERS_PER_MEMBER * members + room_timers
         _check_range(host, "timers", len(host.timers), timers_max)
         rooms = self.world.config.rooms
@@ -59,16 +59,16 @@ class QueueInvariant(Invariant):
         _check_range(host, "partition transfers", len(node.transfers.receiving), ring.partitions)
 
 
-def _check_range(host: Host, what: str, count: int, limit: int) -> None:
+def _check_range(host: Host, queue_name: str, count: int, limit: int) -> None:
     if count > limit:
         raise InvariantBrokenError(
             "bounds",
-            f"{host.name} has {count} {what}, which exceeds the limit of {limit}",
+            f"{host.name} has {count} {queue_name}, which exceeds the limit of {limit}",
             "limit-exceeded",
         )
 
 
-Life = tuple[NodeId, int]
+Boot = tuple[NodeId, int]
 
 
 class FactInvariant(Invariant):
@@ -87,11 +87,11 @@ class FactInvariant(Invariant):
     )
     """The fact types that are checked beyond their sequence number."""
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self._epochs: dict[NodeId, int] = {}
-        self._seqs: dict[Life, int] = {}
-        self._incarnations: dict[Life, int] = {}
+        self._seqs: dict[Boot, int] = {}
+        self._incarnations: dict[Boot, int] = {}
         self._beliefs: dict[tuple[NodeId, int, NodeId], tuple[int, int, int]] = {}
         self._rings: dict[tuple[tuple[NodeId, ...], int, int], RingTable] = {}
 
@@ -211,8 +211,8 @@ class IncidentInvariant(Invariant):
 
     name = "incidents"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self.incident_log = IncidentLog()
 
     def on_fact(self, fact: Fact) -> None:
@@ -240,14 +240,14 @@ class IncidentInvariant(Invariant):
         """Check that all nodes detected each crash in time. Crashes that overlapped with another
         fault are skipped.
         """
-        if not self.judged.only_kills:
+        if not self.context.only_kills:
             return
-        bounds = self.judged.bounds
+        bounds = self.context.bounds
         for silent, within in (
             (False, bounds.crash_known_within_us),
             (True, bounds.silence_known_within_us),
         ):
-            for at, kill in self.judged.faults.clean_kills(bounds.settled_before_us, within):
+            for at, kill in self.context.faults.clean_kills(bounds.settled_before_us, within):
                 if bool(kill.amount) == silent:
                     self.check_detection(kill.subject, at, within)
 

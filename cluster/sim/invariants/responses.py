@@ -21,8 +21,8 @@ class AnswerInvariant(Invariant):
 
     name = "answers"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self.found: dict[int, str] = {}
         """Where each write was first read, by operation number."""
 
@@ -39,8 +39,8 @@ class AnswerInvariant(Invariant):
             if (record := host.disk.record(partition, key)) is not None
             and covers(record.versions.context, response.context)
         ]
-        lost = [n for n in response.replicas if self.judged.faults.lost_since(n, op.invoked, key)]
-        needed = self.judged.write_quorum - len(lost)
+        lost = [n for n in response.replicas if self.context.faults.lost_since(n, op.invoked, key)]
+        needed = self.context.write_quorum - len(lost)
         if len(holders) < needed:
             holders_text = f"{len(holders)} ({' '.join(holders)})" if holders else "none"
             raise InvariantBrokenError(
@@ -59,7 +59,7 @@ class AnswerInvariant(Invariant):
         """Check the values that a read returned."""
         self.check_key(op.key, response.versions, f"read {op.number}")
 
-    def check_key(self, key: str, versions: Versions, where: str) -> None:
+    def check_key(self, key: str, versions: Versions, location: str) -> None:
         """Check that the values returned for a key are valid. Counters and sets are skipped,
         because `TypedValueInvariant` checks them.
         """
@@ -73,15 +73,15 @@ class AnswerInvariant(Invariant):
             if op is None:
                 raise InvariantBrokenError(
                     "values",
-                    f"{where} shows {text_of(sibling.value)} in {key}, but no client wrote "
+                    f"{location} shows {text_of(sibling.value)} in {key}, but no client wrote "
                     "that value",
                     "unexplained-value",
                 )
-            self.found.setdefault(op.number, where)
+            self.found.setdefault(op.number, location)
             if op.outcome == "failed":
                 self._report_rejected(op)
             if len(versions.siblings) > 1:
-                self._check_concurrent(key, sibling, op, versions, where)
+                self._check_concurrent(key, sibling, op, versions, location)
 
     def check_all(self, final: dict[str, Versions]) -> None:  # noqa: ARG002
         """Check that no client read a value from a rejected write. This runs at the end, because a
@@ -101,14 +101,14 @@ class AnswerInvariant(Invariant):
         )
 
     def _check_concurrent(
-        self, key: str, sibling: Sibling, op: KeyOperation, versions: Versions, where: str
+        self, key: str, sibling: Sibling, op: KeyOperation, versions: Versions, location: str
     ) -> None:
         for other in versions.siblings:
             if other is not sibling and op.context.get(other.actor, 0) >= other.counter:
                 old = "a tombstone" if other.value is None else text_of(other.value)
                 raise InvariantBrokenError(
                     "siblings",
-                    f"{where} shows {old} as a sibling of write {op.number} of {key}, although that write should have replaced the older value",
+                    f"{location} shows {old} as a sibling of write {op.number} of {key}, although that write should have replaced the older value",
                     "superseded-sibling",
                 )
 
@@ -137,16 +137,22 @@ class AbsenceInvariant(Invariant):
         if not response.out_of_reach:
             holders = (*ring.members, *node.members.ring_members())
         for change in changes:
-            if change.outcome != "ok" or change.ended >= op.invoked or self.judged.excused(change):
+            if (
+                change.outcome != "ok"
+                or change.ended >= op.invoked
+                or self.context.may_be_lost(change)
+            ):
                 continue
             durable_owners = [
-                n for n in change.proof if n in holders and n not in self.judged.lost(change)
+                n
+                for n in change.acked_by
+                if n in holders and n not in self.context.lost_replicas(change)
             ]
-            if self.judged.gentle or len(durable_owners) >= self.judged.write_quorum:
+            if self.context.failure_free or len(durable_owners) >= self.context.write_quorum:
                 raise InvariantBrokenError(
                     "absences",
                     f"{op.node} reported {op.key} as absent to read {op.number}, but "
                     f"{change.kind} {change.number} had been acknowledged by "
-                    f"{' '.join(change.proof)}",
+                    f"{' '.join(change.acked_by)}",
                     "false-absence",
                 )

@@ -28,7 +28,7 @@ from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN, Token
 
-Life = tuple[NodeId, int]
+Boot = tuple[NodeId, int]
 
 
 ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEscalated})
@@ -40,8 +40,8 @@ class RoomTry(Struct, frozen=True):
     process, and the highest fencing token that the process has returned for that room.
     """
 
-    life: Life
-    before: Token
+    boot: Boot
+    highest_token: Token
 
 
 class TokenInvariant:
@@ -57,14 +57,14 @@ class TokenInvariant:
     In a schedule without failures, a room process must also be the only one when it starts serving.
     """
 
-    def __init__(self, world: World, *, gentle: bool) -> None:
+    def __init__(self, world: World, *, failure_free: bool) -> None:
         self._world = world
-        self._gentle = gentle
+        self._failure_free = failure_free
         self.closing: frozenset[str] = frozenset()
         """Rooms that are closed and reopened, which resets their tokens. `RoomsUnderTest` sets
         this.
         """
-        self._highest_token: dict[tuple[Life, str], Token] = {}
+        self._highest_token: dict[tuple[Boot, str], Token] = {}
         """The highest token in a response, by node boot and room."""
         self._announcements: dict[tuple[str, str, Token], None] = {}
         """The announcements so far, as (event, room, token)."""
@@ -83,12 +83,12 @@ class TokenInvariant:
             case RoomStarted(room, _, token):
                 self._check_announcement(fact, "started", room, token)
                 self.given_up.pop(room, None)
-                self.alive(room)
-                if self._gentle:
+                self.check_unique_tokens(room)
+                if self._failure_free:
                     self._check_sole_server(fact, room)
             case NameWon(room, token):
                 self._check_announcement(fact, "won", room, token)
-                self.alive(room)
+                self.check_unique_tokens(room)
             case NameClaimed(room, token, over):
                 self._check_announcement(fact, "claimed", room, token)
                 self.processes[room] = self.processes.get(room, 0) + 1
@@ -103,35 +103,35 @@ class TokenInvariant:
             case _:
                 pass
 
-    def _check_announcement(self, fact: Fact, how: str, room: str, token: Token) -> None:
+    def _check_announcement(self, fact: Fact, event: str, room: str, token: Token) -> None:
         self.checked += 1
         if (token.node, token.epoch) != (fact.node, fact.epoch):
             raise InvariantBrokenError(
                 "tokens",
-                f"{fact.node} {how} {room} with token {token}, but that token was issued to another node or before a restart",
+                f"{fact.node} {event} {room} with token {token}, but that token was issued to another node or before a restart",
                 "token-of-other-epoch",
             )
-        if (how, room, token) in self._announcements:
+        if (event, room, token) in self._announcements:
             raise InvariantBrokenError(
                 "tokens",
-                f"{fact.node} {how} {room} with token {token} for the second time",
+                f"{fact.node} {event} {room} with token {token} for the second time",
                 "token-reused",
             )
-        self._announcements[how, room, token] = None
+        self._announcements[event, room, token] = None
 
     # --- processes ------------------------------------------------------------------------------
 
     def check_periodically(self) -> None:
         for room in self.processes:
-            self.alive(room)
+            self.check_unique_tokens(room)
 
-    def alive(self, room: str) -> None:
+    def check_unique_tokens(self, room: str) -> None:
         """Check that no two processes of a room have the same fencing token, including processes on
         paused or partitioned nodes.
         """
         self.checked += 1
         node_by_token: dict[Token, NodeId] = {}
-        for node, process in running(self._world, room):
+        for node, process in room_processes(self._world, room):
             other = node_by_token.setdefault(process.token, node)
             if other != node:
                 raise InvariantBrokenError(
@@ -141,7 +141,9 @@ class TokenInvariant:
                 )
 
     def _check_sole_server(self, fact: Fact, room: str) -> None:
-        serving = [n for n, process in running(self._world, room) if process.status == "serving"]
+        serving = [
+            n for n, process in room_processes(self._world, room) if process.status == "serving"
+        ]
         others = [node for node in serving if node != fact.node]
         if others:
             raise InvariantBrokenError(
@@ -166,17 +168,17 @@ class TokenInvariant:
         if op.key in self.closing:
             return
         self.checked += 1
-        if response.token < asked.before:
+        if response.token < asked.highest_token:
             raise InvariantBrokenError(
                 "fences",
-                f"{op.who} received the outdated token {response.token} from {op.key} on {response.node}, although {asked.life[0]} had already returned token {asked.before}",
+                f"{op.sender} received the outdated token {response.token} from {op.key} on {response.node}, although {asked.boot[0]} had already returned token {asked.highest_token}",
                 "stale-token-answered",
             )
-        at = (asked.life, op.key)
+        at = (asked.boot, op.key)
         self._highest_token[at] = max(self._highest_token.get(at, NO_TOKEN), response.token)
 
 
-def running(world: World, room: str) -> list[tuple[NodeId, RoomProcess]]:
+def room_processes(world: World, room: str) -> list[tuple[NodeId, RoomProcess]]:
     """Return all processes of a room on running or paused nodes, each with its node's name."""
     return [
         (name, host.node.rooms.running[room])
@@ -200,37 +202,37 @@ class RoomPlacementInvariant:
     """
 
     def __init__(
-        self, world: World, clients: RoomClients, tokens: TokenInvariant, twins_within_us: int
+        self, world: World, clients: RoomClients, tokens: TokenInvariant, converge_within_us: int
     ) -> None:
         self._world = world
         self._clients = clients
         self._tokens = tokens
-        self._twins_within_us = twins_within_us
-        self._calm_since = -1
+        self._converge_within_us = converge_within_us
+        self._stable_since = -1
         self.checked = 0
 
     # --- checks during the workload -------------------------------------------------------------
 
-    def check_periodically(self, *, calm: bool) -> None:
-        """Run the periodic check. `calm` means that no fault is active and all nodes agree."""
-        if not calm:
-            self._calm_since = -1
-        elif self._calm_since < 0:
-            self._calm_since = self._world.now
-        elif self._world.now - self._calm_since >= self._twins_within_us:
+    def check_periodically(self, *, stable: bool) -> None:
+        """Run the periodic check. `stable` means that no fault is active and all nodes agree."""
+        if not stable:
+            self._stable_since = -1
+        elif self._stable_since < 0:
+            self._stable_since = self._world.now
+        elif self._world.now - self._stable_since >= self._converge_within_us:
             self._check_no_duplicates()
         self._check_mailboxes()
 
     def _check_no_duplicates(self) -> None:
         for room in self._clients.rooms:
             self.checked += 1
-            processes = running(self._world, room)
+            processes = room_processes(self._world, room)
             serving = [node for node, process in processes if process.status == "serving"]
             if len(serving) > 1:
                 raise InvariantBrokenError(
                     "twins",
                     f"{' and '.join(serving)} both serve {room} after "
-                    f"{(self._world.now - self._calm_since) / SECOND:g} s without faults",
+                    f"{(self._world.now - self._stable_since) / SECOND:g} s without faults",
                     "room-served-twice",
                 )
 
@@ -275,7 +277,7 @@ class RoomPlacementInvariant:
         """
         open_rooms = set(self.open)
         for room in self._clients.rooms:
-            processes = running(self._world, room)
+            processes = room_processes(self._world, room)
             where = [
                 f"{node} ({process.status} with token {process.token})"
                 for node, process in processes
@@ -371,8 +373,8 @@ class QuizState(Struct, frozen=True):
 class AllowedRange(Struct):
     """The inclusive range of values that a count may have."""
 
-    least: int = 0
-    most: int = 0
+    minimum: int = 0
+    maximum: int = 0
 
 
 class ScoreInvariant:
@@ -394,65 +396,66 @@ class ScoreInvariant:
         """How many tokens each room has had."""
         self.checked = 0
 
-    def verify(self, room: SimulatedRoom, reply: bytes, where: str) -> None:
+    def verify(self, room: SimulatedRoom, reply: bytes, location: str) -> None:
         state = msgspec.json.decode(reply, type=QuizState)
         answers = AllowedRange()
         points: dict[str, AllowedRange] = {}
         operations = self._log.changes.get(room.name, [])
-        for op in (op for op in operations if op.wish == "answer"):
+        for op in (op for op in operations if op.action == "answer"):
             self.checked += 1
             count = self._count_range(room, op)
-            answers.least += count.least
-            answers.most += count.most
-            player_range = points.setdefault(op.who, AllowedRange())
-            player_range.least += count.least * op.points
-            player_range.most += count.most * op.points
+            answers.minimum += count.minimum
+            answers.maximum += count.maximum
+            player_range = points.setdefault(op.sender, AllowedRange())
+            player_range.minimum += count.minimum * op.points
+            player_range.maximum += count.maximum * op.points
         for player in sorted({*points, *state.scores}):
             allowed = points.get(player, AllowedRange())
             self._check_range(
-                room, where, f"a score for {player} of", state.scores.get(player, 0), allowed
+                room, location, f"a score for {player} of", state.scores.get(player, 0), allowed
             )
-        self._check_range(room, where, "answers:", state.answers, answers)
-        cheers = sum(op.wish == "cheer" and op.possible for op in operations)
-        self._check_range(room, where, "cheers:", state.cheers, AllowedRange(0, cheers))
-        self._check_player_count(room, where, state)
+        self._check_range(room, location, "answers:", state.answers, answers)
+        cheers = sum(op.action == "cheer" and op.possible for op in operations)
+        self._check_range(room, location, "cheers:", state.cheers, AllowedRange(0, cheers))
+        self._check_player_count(room, location, state)
 
     def _count_range(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
         """Return the minimum and maximum number of times that the room may have counted an answer."""
-        sure = room.lasting and op.outcome == "ok" and op.counted
+        sure = room.durable and op.outcome == "ok" and op.counted
         tries = self._processes.get(room.name, 0) if op.repeatable else 1
         if op.outcome == "ok" and not op.counted:
             # This attempt arrived after the question closed. An earlier attempt may have been
             # counted, either the client's own or a node's retry on another process.
-            return AllowedRange(0, tries if op.repeatable or op.unsure > 1 else 0)
+            return AllowedRange(0, tries if op.repeatable or op.unrejected_tries > 1 else 0)
         if op.outcome == "failed":
-            return AllowedRange(0, tries if op.unsure > 1 else 0)
+            return AllowedRange(0, tries if op.unrejected_tries > 1 else 0)
         return AllowedRange(int(sure), max(tries, 1))
 
-    def _check_player_count(self, room: SimulatedRoom, where: str, state: QuizState) -> None:
-        if not room.lasting:
+    def _check_player_count(self, room: SimulatedRoom, location: str, state: QuizState) -> None:
+        if not room.durable:
             return
         acknowledged_players = {
-            op.who
+            op.sender
             for op in self._log.changes.get(room.name, [])
-            if op.outcome == "ok" and (op.wish == "join" or (op.wish == "answer" and op.counted))
+            if op.outcome == "ok"
+            and (op.action == "join" or (op.action == "answer" and op.counted))
         }
         if state.players < len(acknowledged_players):
             raise InvariantBrokenError(
                 "scores",
-                f"{room.name} reports {state.players} players on {where}, but {len(acknowledged_players)} "
+                f"{room.name} reports {state.players} players on {location}, but {len(acknowledged_players)} "
                 f"were acknowledged: {' '.join(sorted(acknowledged_players))}",
                 "wrong-player-count",
             )
 
     def _check_range(
-        self, room: SimulatedRoom, where: str, what: str, value: int, allowed: AllowedRange
+        self, room: SimulatedRoom, location: str, quantity: str, value: int, allowed: AllowedRange
     ) -> None:
-        if not allowed.least <= value <= allowed.most:
+        if not allowed.minimum <= value <= allowed.maximum:
             raise InvariantBrokenError(
                 "scores",
-                f"{room.name} reports {what} {value} on {where}, but the clients' history "
-                f"allows only {allowed.least} to {allowed.most}",
+                f"{room.name} reports {quantity} {value} on {location}, but the clients' history "
+                f"allows only {allowed.minimum} to {allowed.maximum}",
                 "score-out-of-range",
             )
 
@@ -473,12 +476,12 @@ class RoomsUnderTest:
         self._world = world
         self._bounds = bounds
         self.any = bool(options.rooms.count)
-        self.tokens = TokenInvariant(world, gentle=options.gentle)
+        self.tokens = TokenInvariant(world, failure_free=options.failure_free)
         self.clients = RoomClients(world, options.rooms, nodes, self.tokens)
         rooms = self.clients.rooms.values()
         self.tokens.closing = frozenset(room.name for room in rooms if room.closes)
         self.names = RoomPlacementInvariant(
-            world, self.clients, self.tokens, bounds.named_within_us
+            world, self.clients, self.tokens, bounds.rooms_placed_within_us
         )
         self.scores = ScoreInvariant(self.clients.log, self.tokens.processes)
 
@@ -495,10 +498,10 @@ class RoomsUnderTest:
         """
         return self.names.describe_problem(nodes)
 
-    def check_periodically(self, *, calm: bool) -> None:
+    def check_periodically(self, *, stable: bool) -> None:
         if self.any:
             self.tokens.check_periodically()
-            self.names.check_periodically(calm=calm)
+            self.names.check_periodically(stable=stable)
 
     def verify(self, nodes: list[Node]) -> None:
         """Run the final checks on the rooms: all nodes must list the same rooms, and the scores

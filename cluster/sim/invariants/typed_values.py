@@ -31,8 +31,8 @@ class TypedValueInvariant(Invariant):
 
     name = "exact"
 
-    def __init__(self, judged: InvariantContext) -> None:
-        super().__init__(judged)
+    def __init__(self, context: InvariantContext) -> None:
+        super().__init__(context)
         self._first_read_at: dict[int, str] = {}
         """Where each set addition was first read, by operation number."""
         self.excused = 0
@@ -60,7 +60,7 @@ class TypedValueInvariant(Invariant):
 
     # --- final checks --------------------------------------------------------------------------
 
-    def check_key(self, key: str, versions: Versions, where: str) -> None:
+    def check_key(self, key: str, versions: Versions, location: str) -> None:
         changes = self.log.updates(key)
         if not changes:
             return
@@ -69,16 +69,18 @@ class TypedValueInvariant(Invariant):
         certain_numbers = {op.number for op in certain}
         unknown = [op for op in changes if op.possible and op.number not in certain_numbers]
         if changes[0].kind == "count":
-            self._check_range(key, _counter_value(key, versions, where), unknown, certain, where)
+            self._check_range(
+                key, _counter_value(key, versions, location), unknown, certain, location
+            )
             return
-        present = _set_elements(key, versions, where)
-        self._check_elements_were_added(key, present, changes, where)
+        present = _set_elements(key, versions, location)
+        self._check_elements_were_added(key, present, changes, location)
         for number, seen_at in self._first_read_at.items():
             self._check_not_rejected(self.log.operations[number], seen_at)
-        self._check_set_membership(present, changes, certain_numbers, where)
+        self._check_set_membership(present, changes, certain_numbers, location)
 
     def _is_excused(self, op: KeyOperation) -> bool:
-        excused = self.judged.excused(op)
+        excused = self.context.may_be_lost(op)
         self.excused += excused
         return excused
 
@@ -90,7 +92,7 @@ class TypedValueInvariant(Invariant):
         total: int,
         unknown: list[KeyOperation],
         certain: list[KeyOperation],
-        where: str,
+        location: str,
     ) -> None:
         """Check that a counter's total is within the possible range. The total must include all
         increments in `certain`, and may include any of those in `unknown`.
@@ -101,7 +103,7 @@ class TypedValueInvariant(Invariant):
         if not low <= total <= high:
             raise InvariantBrokenError(
                 "exact",
-                f"{where} shows {total} in the counter {key}, but it must be from {low} to "
+                f"{location} shows {total} in the counter {key}, but it must be from {low} to "
                 f"{high}: {len(certain)} acknowledged increments total {known}, and "
                 f"{len(unknown)} more have an unknown outcome",
                 "counter-out-of-range",
@@ -112,7 +114,7 @@ class TypedValueInvariant(Invariant):
     # --- sets ----------------------------------------------------------------------------------
 
     def _check_elements_were_added(
-        self, key: str, present: frozenset[str], changes: list[KeyOperation], where: str
+        self, key: str, present: frozenset[str], changes: list[KeyOperation], location: str
     ) -> None:
         """Check that a set contains only elements that a client added. An addition with an unknown
         outcome counts too.
@@ -123,17 +125,17 @@ class TypedValueInvariant(Invariant):
             if op is None:
                 raise InvariantBrokenError(
                     "exact",
-                    f"{where} shows {element} in the set {key}, but no client added it",
+                    f"{location} shows {element} in the set {key}, but no client added it",
                     "unexplained-element",
                 )
-            self._first_read_at.setdefault(op.number, where)
-            self._check_not_rejected(op, where)
+            self._first_read_at.setdefault(op.number, location)
+            self._check_not_rejected(op, location)
 
-    def _check_not_rejected(self, op: KeyOperation, where: str) -> None:
+    def _check_not_rejected(self, op: KeyOperation, location: str) -> None:
         if not op.possible:
             raise InvariantBrokenError(
                 "exact",
-                f"addition {op.number} to the set {op.key} was rejected, but {where} shows "
+                f"addition {op.number} to the set {op.key} was rejected, but {location} shows "
                 "its element",
                 "rejected-write-visible",
             )
@@ -143,7 +145,7 @@ class TypedValueInvariant(Invariant):
         present: frozenset[str],
         changes: list[KeyOperation],
         certain_numbers: set[int],
-        where: str,
+        location: str,
     ) -> None:
         removals: dict[str, list[KeyOperation]] = {}
         for op in changes:
@@ -155,16 +157,17 @@ class TypedValueInvariant(Invariant):
             for element in op.elements:
                 if element in present:
                     self._check_not_resurrected(
-                        op, element, removals.get(element, []), certain_numbers, where
+                        op, element, removals.get(element, []), certain_numbers, location
                     )
                 elif op.number in certain_numbers and not any(
                     # An acknowledgement describes only one attempt of a repeated request.
-                    max(op.unsure, removal.unsure) > 1 or self._may_have_seen(removal, op)
+                    max(op.unrejected_tries, removal.unrejected_tries) > 1
+                    or self._may_have_seen(removal, op)
                     for removal in removals.get(element, [])
                 ):
                     raise InvariantBrokenError(
                         "exact",
-                        f"addition {op.number} of {element} to the set {op.key} was acknowledged, but the element is missing at {where}, although no client could have removed it",
+                        f"addition {op.number} of {element} to the set {op.key} was acknowledged, but the element is missing at {location}, although no client could have removed it",
                         "element-lost",
                     )
 
@@ -174,14 +177,14 @@ class TypedValueInvariant(Invariant):
         element: str,
         removals: list[KeyOperation],
         certain_numbers: set[int],
-        where: str,
+        location: str,
     ) -> None:
         for removal in removals:
-            acknowledged = removal.number in certain_numbers and op.after is not None
+            acknowledged = removal.number in certain_numbers and op.acked_context is not None
             if acknowledged and self._may_have_seen(removal, op):
                 raise InvariantBrokenError(
                     "exact",
-                    f"{element} reappeared in the set {op.key} at {where}, although the "
+                    f"{element} reappeared in the set {op.key} at {location}, although the "
                     f"acknowledged removal {removal.number} should have cancelled addition {op.number}",
                     "element-resurrected",
                 )
@@ -190,22 +193,22 @@ class TypedValueInvariant(Invariant):
         """Return whether a request to remove a set element might have seen the request that added
         it. If either request was not acknowledged, the answer is always True.
         """
-        after, before = removal.after, added.after
+        after, before = removal.acked_context, added.acked_context
         return after is None or before is None or covers(after, before)
 
 
-def _counter_value(key: str, versions: Versions, where: str) -> int:
-    value = _typed_value(key, versions, COUNTER, where)
+def _counter_value(key: str, versions: Versions, location: str) -> int:
+    value = _typed_value(key, versions, COUNTER, location)
     assert value is None or isinstance(value, int)
     return value or 0
 
 
-def _set_elements(key: str, versions: Versions, where: str) -> frozenset[str]:
-    value = _typed_value(key, versions, SET, where)
+def _set_elements(key: str, versions: Versions, location: str) -> frozenset[str]:
+    value = _typed_value(key, versions, SET, location)
     return frozenset(map(str, value)) if isinstance(value, list) else frozenset()
 
 
-def _typed_value(key: str, versions: Versions, expected_type: str, where: str) -> Shown | None:
+def _typed_value(key: str, versions: Versions, expected_type: str, location: str) -> Shown | None:
     decoded = typed(versions)
     if decoded is None and not any(s.value is not None for s in versions.siblings):
         return None
@@ -213,7 +216,7 @@ def _typed_value(key: str, versions: Versions, expected_type: str, where: str) -
         kind = "conflicting values" if decoded is None else f"a {decoded[0]}"
         raise InvariantBrokenError(
             "exact",
-            f"{where} shows {kind} in {key}, which was only ever used as a {expected_type}",
+            f"{location} shows {kind} in {key}, which was only ever used as a {expected_type}",
             "wrong-type",
         )
     return decoded[1]

@@ -22,7 +22,7 @@ MENDING: tuple[FaultOrder, ...] = ("undo", "undo", "heal", "resume", "start")
 def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
     rng = Random(seed)
     nodes = 5 + seed % 3
-    session = WatchSession(Setup(seed, nodes, lasting_us=90 * SECOND, rooms=0, answers_per_s=0))
+    session = WatchSession(Setup(seed, nodes, duration_us=90 * SECOND, rooms=0, answers_per_s=0))
     log, at, then = IncidentLog(), START, START + 7 * SECOND
     hurt: set[NodeId] = set()
     while at < START + 40 * SECOND:
@@ -36,7 +36,7 @@ def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
         if at >= then:
             verb, name = rng.choice(HURTING + MENDING), f"n{rng.randint(1, 3)}"
             answer = session.answer(ManualFault(verb, "" if verb in ("undo", "heal") else name))
-            if verb in HURTING and answer.said:
+            if verb in HURTING and answer.message:
                 hurt.add(NodeId(name))
             for fact in answer.facts:
                 log = advance(log, fact)

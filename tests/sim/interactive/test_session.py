@@ -84,7 +84,7 @@ def test_rewind_reproduces_the_same_state(seed: int) -> None:
     assert digest(theatre) != past
 
     first = theatre.answer(Rewind(then))
-    assert first.again
+    assert first.restarted
     assert first.facts + play(theatre, then) == facts
     assert digest(theatre) == past, f"seed {seed}"
 
@@ -144,7 +144,7 @@ def test_every_manual_fault_can_be_undone() -> None:
     assert world.network.is_cut(world.host("n4").name, world.host("n1").name)
     do(theatre, "undo")
     assert not world.network.is_cut(world.host("n4").name, world.host("n1").name)
-    assert "n6" in do(theatre, "add").said
+    assert "n6" in do(theatre, "add").message
     play(theatre, world.now + 5 * SECOND)
     assert world.host("n6").running
     do(theatre, "undo")
@@ -219,7 +219,7 @@ def test_links_can_be_cut_and_healed_manually() -> None:
         theatre.answer(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
         == "one-sided-partition"
     )
-    assert theatre.answer(ManualFault("partition", "n1,n2")).said
+    assert theatre.answer(ManualFault("partition", "n1,n2")).message
     network = theatre.watched.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))
@@ -241,7 +241,7 @@ def test_zero_rate_generates_no_load() -> None:
     play(theatre, START + 8 * SECOND)
     assert not theatre.watched.players.acknowledged
     for _ in range(20):
-        theatre.watched.players.turn()
+        theatre.watched.players.start_operation()
     play(theatre, START + 9 * SECOND)
     assert theatre.watched.players.acknowledged
 

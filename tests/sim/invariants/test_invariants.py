@@ -58,13 +58,15 @@ class Injected:
 def judged(
     made: World | None = None, log: KeyLog | None = None, *, lost: bool = False
 ) -> InvariantContext:
-    return InvariantContext(made or World(1, DEMO), log or KeyLog(), Injected(lost), 2, gentle=True)
+    return InvariantContext(
+        made or World(1, DEMO), log or KeyLog(), Injected(lost), 2, failure_free=True
+    )
 
 
 def finds(judge: str, act: Callable[[], object]) -> InvariantBrokenError:
     with pytest.raises(InvariantBrokenError) as caught:
         act()
-    assert caught.value.judge == judge
+    assert caught.value.check == judge
     return caught.value
 
 
@@ -103,7 +105,7 @@ def reuse_a_dot() -> InvariantBrokenError:
 def test_dot_reused_for_two_values_is_detected() -> None:
     error = reuse_a_dot()
     assert error.code == "dot-reused"
-    assert "n1.1.1:1" in error.sentence
+    assert "n1.1.1:1" in error.message
 
 
 # --- facts ---------------------------------------------------------------------------------------
@@ -210,7 +212,7 @@ def acknowledge_too_early() -> InvariantBrokenError:
     partition = partition_of(RAW, DEMO.ring.partitions)
     write = (PutRecord(partition, RAW, Record(versions)),)
     made.hosts[N1].disk.durable.apply(write)
-    made.hosts[N2].disk.persist(Persist(999, write))  # requested, but not durable
+    made.hosts[N2].disk.persist(Persist(999, write))  # The write is not durable yet.
     error = finds("durability", lambda: answers.wrote(op, response))
     made.hosts[N2].disk.durable.apply(write)
     answers.wrote(op, response)
@@ -253,7 +255,7 @@ def test_superseded_value_that_remains_a_sibling_is_detected() -> None:
 def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:
     op = history.begin_operation(1, "write", KEY, 0, read=saw)
     history.end(op, "ok", 1)
-    op.proof = (N1, N2)
+    op.acked_by = (N1, N2)
     return op.value.encode()
 
 
@@ -268,7 +270,7 @@ def lose_a_write_at_one_node() -> InvariantBrokenError:
 def test_lost_acknowledged_write_is_detected() -> None:
     error = lose_a_write_at_one_node()
     assert error.code == "write-lost"
-    assert "n3" in error.sentence
+    assert "n3" in error.message
 
 
 def test_write_superseded_by_a_concurrent_write_is_detected() -> None:
@@ -342,7 +344,7 @@ def show_an_unwritten_value() -> InvariantBrokenError:
 def test_history_check_detects_an_unexplained_value() -> None:
     error = show_an_unwritten_value()
     assert error.code == "unexplained-value"
-    assert "junk" in error.sentence
+    assert "junk" in error.message
 
 
 # --- bounds, deletions, incidents ----------------------------------------------------------------
@@ -355,7 +357,7 @@ def test_queue_over_its_limit_is_detected() -> None:
         made.hosts[N1].timers["probe", str(number)] = 0
     error = finds("bounds", QueueInvariant(judged(made)).check_periodically)
     assert error.code == "limit-exceeded"
-    assert "timers" in error.sentence
+    assert "timers" in error.message
 
 
 def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
@@ -380,7 +382,7 @@ def test_missing_or_unclosed_incident_is_detected() -> None:
     finds("detection", lambda: judge.check_detection("n3", made.now, SECOND))
     killed_at = made.now
     made.emit(FaultInjected("kill", N3))
-    made.run(made.now + 2 * SECOND)  # the fault is only reported, so no node detects it
+    made.run(made.now + 2 * SECOND)  # The fault is reported but not injected.
     finds("detection", lambda: judge.check_detection("n3", killed_at, SECOND))
 
 
@@ -405,7 +407,7 @@ def serve_a_missing_key() -> InvariantBrokenError:
 def test_owner_that_serves_a_key_it_lacks_is_detected() -> None:
     error = serve_a_missing_key()
     assert error.code == "owner-lacks-key"
-    assert KEY in error.sentence
+    assert KEY in error.message
 
 
 @pytest.mark.wording
@@ -421,4 +423,4 @@ def test_owner_that_serves_a_key_it_lacks_is_detected() -> None:
     ],
 )
 def test_wording_of_violations(scenario: Callable[[], InvariantBrokenError], phrase: str) -> None:
-    assert phrase in scenario().sentence
+    assert phrase in scenario().message

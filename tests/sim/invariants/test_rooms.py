@@ -25,8 +25,8 @@ def first_broken(faults: FaultsName, known: int = 1) -> str:
     for seed in (known, *SEEDS):
         broken = run_trial(draw_options(seed, faults, 14 * SECOND, rooms=ROOMS)).broken
         if broken is not None:
-            print(seed, broken.sentence)
-            return broken.judge
+            print(seed, broken.message)
+            return broken.check
     return "none"
 
 

@@ -48,8 +48,8 @@ class Story:
         op = self.history.begin_operation(1, kind, key, 0, amount=amount, value=value)
         op.outcome = "maybe"
         if after is not None:
-            op.outcome, op.proof = "ok", PROOF
-            op.after = after
+            op.outcome, op.acked_by = "ok", PROOF
+            op.acked_context = after
         return op
 
     def counts(self, total: int) -> None:
@@ -64,9 +64,9 @@ def finds(act: Callable[[], object], code: ViolationCode, *data: str, **numbers:
     with pytest.raises(InvariantBrokenError) as caught:
         act()
     error = caught.value
-    assert (error.judge, error.code, error.numbers) == ("exact", code, numbers)
-    assert set(data) <= set(extract_data(error.sentence))
-    return error.sentence
+    assert (error.check, error.code, error.numbers) == ("exact", code, numbers)
+    assert set(data) <= set(extract_data(error.message))
+    return error.message
 
 
 # --- counters --------------------------------------------------------------------------------------
@@ -108,7 +108,7 @@ def test_read_above_the_possible_total_is_detected_immediately() -> None:
         story.judge.was_told(read, ReadResponse(made(CounterAdd(total)), PROOF, 2))
 
     told(5)
-    told(1)  # a replica may be behind while the load runs
+    told(1)  # A replica may be stale during the workload.
     finds(lambda: told(6), "counter-out-of-range", low=0, high=5)
 
 
@@ -148,7 +148,7 @@ def test_element_must_stay_removed_after_an_observed_removal() -> None:
     story = Story()
     op = story.did("add", after={"a": 1})
     story.did("remove", value=op.value, after={"b": 1})
-    story.holds(*op.elements)  # not observed: an add wins over a concurrent removal
+    story.holds(*op.elements)  # The removal hasn't seen this addition, so the addition wins.
     story.did("remove", value=op.value, after={"a": 1, "b": 2})
     story.holds()
     finds(lambda: story.holds(*op.elements), "element-resurrected", SET)
@@ -194,9 +194,9 @@ def test_set_implementation_satisfies_the_invariant() -> None:
     changes = (SetAdd(first.elements), SetAdd(second.elements), SetRemove((first.elements[0],)))
     removal = story.did("remove", value=first.value)
     for op, end in zip((first, second, removal), (1, 2, 3), strict=True):
-        op.outcome, op.proof = "ok", PROOF
+        op.outcome, op.acked_by = "ok", PROOF
         context = made(*changes[:end]).context
-        op.after = context
+        op.acked_context = context
     story.judge.check_key(SET, made(*changes), "n3")
     finds(lambda: story.judge.check_key(SET, made(*changes[:2]), "n3"), "element-resurrected")
 

@@ -46,7 +46,7 @@ def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
     path = tmp_path_factory.mktemp("fuzz") / "incident.rec"
     watched = WatchedWorld(Setup(11, 5))
     world = watched.world
-    facts = watched.take()
+    facts = watched.take_facts()
     start = facts[0].at if facts else 0
     with Recorder(path, "sim", start, "sim") as recorder:
         recorder.observe(facts, start)
@@ -55,8 +55,8 @@ def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
                 watched.act(ACTS[tenth])
             until = world.now + SLICE_US
             while not watched.play(Play(until, 10 * SECOND)):
-                recorder.observe(watched.take(), world.now)
-            recorder.observe(watched.take(), world.now)
+                recorder.observe(watched.take_facts(), world.now)
+            recorder.observe(watched.take_facts(), world.now)
     return path
 
 

@@ -321,7 +321,7 @@ def watch(args: argparse.Namespace) -> int:
         seed=args.seed if args.seed is not None else fresh_seed(),
         nodes=nodes,
         faults=args.faults or "calm",
-        lasting_us=lasting_us,
+        duration_us=lasting_us,
         rooms=rooms,
         architecture=args.architecture or "masterless",
     )

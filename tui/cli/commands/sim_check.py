@@ -242,11 +242,11 @@ def _report_failure(
 ) -> tuple[TrialOrder, Result]:
     broken = result.broken
     assert broken is not None
-    output.print_lines("", f"invariant violated ({broken.judge}): {broken.sentence}")
+    output.print_lines("", f"invariant violated ({broken.check}): {broken.message}")
     if shrink:
 
         def on_better(tries: int, best: Result) -> None:
-            span = best.options.lasting_us / SECOND
+            span = best.options.duration_us / SECOND
             output.progress(
                 f"shrinking: {tries} attempts, best so far has {len(best.episodes)} "
                 f"episodes in {span:g} s"
@@ -278,7 +278,7 @@ def sweep(
     size = first.nodes or REPORTED_FAILURE_NODES.get(first.faults)
     default_size = "3 or 5" if first.faults == "voters" else "5 to 9"
     nodes = f"{size or default_size} nodes"
-    span = f"{first.lasting_us / SECOND:g} s"
+    span = f"{first.duration_us / SECOND:g} s"
     started_at = time.monotonic()
     done, messages, virtual, failures = 0, 0, 0, list[dict[str, Any]]()
     interrupted = False

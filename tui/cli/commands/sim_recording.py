@@ -170,7 +170,7 @@ class _RecordedSimulation:
         if response.refused:
             warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")
         else:
-            say(f"{planned.at_us / 1e6:g} s  {response.said}")
+            say(f"{planned.at_us / 1e6:g} s  {response.message}")
 
     def _record_response(self, response: WatchAnswer) -> None:
         self.now = response.now

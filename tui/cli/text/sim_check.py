@@ -22,7 +22,7 @@ def summary_line(result: Result, took_s: float) -> str:
     verdict = (
         f"{check_count:,} checks passed" if result.broken is None else "an invariant was violated"
     )
-    operations, room_calls = result.operations, result.spoken
+    operations, room_calls = result.operations, result.room_operations
     rooms = ""
     if result.options.rooms.count:
         rooms = f"{room_calls['ok']:,} of {sum(room_calls.values()):,} room calls ok, "
@@ -41,7 +41,7 @@ def command(prog: str, order: TrialOrder) -> str:
     only = ""
     if order.only is not None:
         only = f" --episodes {','.join(map(str, order.only)) or 'none'}"
-    lasting = f"{order.lasting_us / SECOND:g}s"
+    lasting = f"{order.duration_us / SECOND:g}s"
     return f"{prog} sim --seed {order.seed}{nodes}{rooms} --faults {order.faults} --for {lasting}{only} --check"
 
 
@@ -58,7 +58,7 @@ def trace_lines(result: Result) -> list[str]:
             "events before the violation, in seconds since the start of the simulation:",
             *facts,
         ]
-    return [*lines, f"  {broken.at_us / SECOND:9.3f}  {broken.judge}: {broken.sentence}"]
+    return [*lines, f"  {broken.at_us / SECOND:9.3f}  {broken.check}: {broken.message}"]
 
 
 def _fact_line(fact: Fact) -> str:
@@ -97,7 +97,7 @@ def trial_document(
         "digest": result.digest,
         "operations": result.operations,
         "rooms": result.options.rooms.count,
-        "rooms_calls": result.spoken,
+        "rooms_calls": result.room_operations,
         "checks": result.checked,
         "recovered_s": {stage: us / SECOND for stage, us in result.recovered_us.items()},
         "broken": _violation_document(broken),
@@ -118,13 +118,13 @@ def _violation_document(violation: Broken | None) -> dict[str, Any] | None:
     if violation is None:
         return None
     return {
-        "judge": violation.judge,
-        "sentence": violation.sentence,
+        "judge": violation.check,
+        "sentence": violation.message,
         "at_s": violation.at_us / SECOND,
     }
 
 
 def failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:
     if (broken := answer.result.broken) is not None:
-        return f"{broken.judge}: {broken.sentence}"
+        return f"{broken.check}: {broken.message}"
     return None if difference is None else "two runs of the same seed produced different results"

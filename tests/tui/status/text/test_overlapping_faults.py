@@ -25,7 +25,7 @@ from tui.view.model import ClusterView
 def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
     """Up to three nodes have a fault at once, and each node has at most one."""
     rng = Random(seed)
-    session = WatchSession(Setup(seed, 5 + seed % 3, lasting_us=90 * SECOND, answers_per_s=10))
+    session = WatchSession(Setup(seed, 5 + seed % 3, duration_us=90 * SECOND, answers_per_s=10))
     view, at, then = ClusterView(), START, START + 7 * SECOND
     hurt: dict[str, tuple[str, int]] = {}
     delivered: list[tuple[int, HintsDelivered]] = []
