@@ -1,12 +1,12 @@
-"""A browser for tests: headless Chromium over its DevTools protocol, as few words of it as are needed.
+"""A minimal DevTools protocol client that controls headless Chromium in tests.
 
     async with chromium(tmp_path) as browser:
         page = await browser.open("http://127.0.0.1:8000/")
         await page.until("document.title === 'masterless: demo'")
 
-Nothing but this machine can be reached from it. `CHROMIUM` is empty where there is none: tests that
-need one are skipped there, with `NEEDS_CHROMIUM`, and the summary counts them. Every wait has a
-deadline, and a page that breaks while we wait says how.
+The browser can reach only localhost. `CHROMIUM` is empty if no browser is installed, and
+`NEEDS_CHROMIUM` then skips the test. Every wait has a deadline, and a timeout reports the page's
+errors.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ STARTS_WITHIN_S: Final = 30.0
 ANSWERS_WITHIN_S: Final = 20.0
 ENDS_WITHIN_S: Final = 5.0
 MESSAGE_BYTES_MAX: Final = 64 * 1_048_576
-"""A screenshot, as text."""
+"""Maximum size of a DevTools message in bytes. A base64-encoded screenshot must fit."""
 POLL_S: Final = 0.05
 KEYS: Final[dict[str, tuple[str, int, str]]] = {
     "Enter": ("Enter", 13, "\r"),
@@ -49,36 +49,36 @@ KEYS: Final[dict[str, tuple[str, int, str]]] = {
     "PageUp": ("PageUp", 33, ""),
     "PageDown": ("PageDown", 34, ""),
 }
-"""Keys that are no letters: the protocol's code, the old number, the text."""
+"""The special keys, each as (DOM key code, Windows virtual key code, inserted text)."""
 
 
 class ChromiumError(Exception):
-    """What the browser said, or did not say in time."""
+    """The browser reported an error or did not respond in time."""
 
 
 class Page:
-    """One page."""
+    """A browser tab."""
 
     def __init__(self, browser: Browser, session: str, target: str) -> None:
         self._browser = browser
         self._session = session
         self._target = target
         self.errors: list[str] = []
-        """What a console shows in red: exceptions, errors, what was refused or not found."""
+        """The page's console errors, including uncaught exceptions and failed requests."""
         self.requests: list[str] = []
-        """Every address that was asked for, WebSockets too."""
+        """Every URL that the page requested, including WebSocket URLs."""
 
     async def evaluate(self, expression: str) -> Any:
-        """The value of JavaScript; promises are awaited. Raises ChromiumError on an exception."""
-        said = await self.send(
+        """Evaluate JavaScript and return its awaited value. Raise `ChromiumError` if it throws."""
+        message = await self.send(
             "Runtime.evaluate", expression=expression, returnByValue=True, awaitPromise=True
         )
-        if "exceptionDetails" in said:
-            raise ChromiumError(_exception(said["exceptionDetails"]))
-        return said["result"].get("value")
+        if "exceptionDetails" in message:
+            raise ChromiumError(_exception(message["exceptionDetails"]))
+        return message["result"].get("value")
 
     async def until(self, expression: str, within: float = 30.0) -> Any:
-        """Wait until an expression is true; its value. Raises ChromiumError at the deadline."""
+        """Poll an expression until it is truthy, and return it. Raise `ChromiumError` on timeout."""
         try:
             async with asyncio.timeout(within):
                 while not (value := await self.evaluate(expression)):  # noqa: ASYNC110
@@ -88,7 +88,7 @@ class Page:
             raise ChromiumError(f"not within {within:g} s: {expression}\n{self.errors}") from None
 
     async def press(self, *keys: str) -> None:
-        """Keys, one after the other: characters, or names as in KEYS."""
+        """Press the keys in order. Each key is a character or a name in `KEYS`."""
         for key in keys:
             code, number, text = KEYS.get(key, ("", 0, key))
             event = {"key": " " if key == "Space" else key, "text": text}
@@ -98,16 +98,16 @@ class Page:
             await self.send("Input.dispatchKeyEvent", type="keyUp", **{**event, "text": ""})
 
     async def click(self, x: float, y: float) -> None:
-        """A click, in pixels of the page."""
+        """Click at a position, given in CSS pixels."""
         for kind in ("mousePressed", "mouseReleased"):
             await self.send(
                 "Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1
             )
 
     async def viewport(self, width: int, height: int, *, phone: bool = False) -> None:
-        """Another size of the window, in pixels; a phone's has touch.
+        """Resize the viewport, in pixels. `phone` also enables touch input.
 
-        Its denser screen is left out: emulated, a canvas is told the pixels of the real one.
+        The device pixel ratio stays 1, because a canvas reports its real size despite emulation.
         """
         await self.send(
             "Emulation.setDeviceMetricsOverride",
@@ -119,29 +119,31 @@ class Page:
         await self.send("Emulation.setTouchEmulationEnabled", enabled=phone)
 
     async def screenshot(self, path: Path | None = None) -> bytes:
-        """What it looks like, as a PNG; also kept in a file if one is named."""
-        said = await self.send("Page.captureScreenshot", format="png")
-        image = base64.b64decode(said["data"])
+        """Return a PNG screenshot, and also save it to `path` if one is given."""
+        message = await self.send("Page.captureScreenshot", format="png")
+        image = base64.b64decode(message["data"])
         if path is not None:
             path.write_bytes(image)  # noqa: ASYNC240
         return image
 
     async def close(self) -> None:
-        """Close it."""
+        """Close the tab."""
         await self._browser.send("Target.closeTarget", {"targetId": self._target})
 
     async def send(self, method: str, **params: object) -> dict[str, Any]:
-        """Any other word of the protocol. Raises ChromiumError when it is refused."""
+        """Send a DevTools command to this tab. Raise `ChromiumError` if the command fails."""
         return await self._browser.send(method, params, self._session)
 
-    def told(self, method: str, params: dict[str, Any]) -> None:
-        """An event of this page."""
+    def on_event(self, method: str, params: dict[str, Any]) -> None:
+        """Record the error or the request that a DevTools event reports."""
         match method:
             case "Runtime.exceptionThrown":
                 self.errors.append(_exception(params["exceptionDetails"]))
             case "Runtime.consoleAPICalled" if params["type"] in ("error", "assert"):
-                said = [str(each.get("value", each.get("description"))) for each in params["args"]]
-                self.errors.append(" ".join(said))
+                message = [
+                    str(each.get("value", each.get("description"))) for each in params["args"]
+                ]
+                self.errors.append(" ".join(message))
             case "Log.entryAdded" if params["entry"]["level"] == "error":
                 self.errors.append(f"{params['entry']['text']} {params['entry'].get('url', '')}")
             case "Network.requestWillBeSent":
@@ -153,7 +155,7 @@ class Page:
 
 
 class Browser:
-    """One Chromium. Its pages share nothing with anybody else's."""
+    """A connection to one Chromium process, which has its own profile."""
 
     def __init__(self, socket: ClientWebSocketResponse) -> None:
         self._socket = socket
@@ -164,7 +166,7 @@ class Browser:
     async def open(
         self, url: str, *, size: tuple[int, int] = (1280, 800), phone: bool = False, first: str = ""
     ) -> Page:
-        """A new page. `first`: JavaScript that runs in it before its own. It may still be loading."""
+        """Open a tab without waiting for it to load. The script `first` runs before the page's own."""
         target = (await self.send("Target.createTarget", {"url": "about:blank"}))["targetId"]
         attached = await self.send("Target.attachToTarget", {"targetId": target, "flatten": True})
         session = attached["sessionId"]
@@ -180,7 +182,7 @@ class Browser:
     async def send(
         self, method: str, params: dict[str, Any] | None = None, session: str = ""
     ) -> dict[str, Any]:
-        """One word and its answer."""
+        """Send a DevTools command and return its result."""
         self._number += 1
         number = self._number
         future = self._waiting[number] = asyncio.get_running_loop().create_future()
@@ -195,20 +197,20 @@ class Browser:
             del self._waiting[number]
 
     async def listen(self) -> None:
-        """Hand out what it says, until it is gone."""
-        async for message in self._socket:
-            if message.type is not WSMsgType.TEXT:
+        """Dispatch responses and events until the connection closes."""
+        async for frame in self._socket:
+            if frame.type is not WSMsgType.TEXT:
                 break
-            said: dict[str, Any] = json.loads(message.data)
-            future = self._waiting.get(said.get("id", 0))
-            page = self._pages.get(said.get("sessionId", ""))
+            message: dict[str, Any] = json.loads(frame.data)
+            future = self._waiting.get(message.get("id", 0))
+            page = self._pages.get(message.get("sessionId", ""))
             if future is not None and not future.done():
-                if "error" in said:
-                    future.set_exception(ChromiumError(str(said["error"].get("message"))))
+                if "error" in message:
+                    future.set_exception(ChromiumError(str(message["error"].get("message"))))
                 else:
-                    future.set_result(said["result"])
-            elif page is not None and "method" in said:
-                page.told(said["method"], said["params"])
+                    future.set_result(message["result"])
+            elif page is not None and "method" in message:
+                page.on_event(message["method"], message["params"])
         for future in self._waiting.values():
             if not future.done():
                 future.set_exception(ChromiumError("the browser is gone"))
@@ -216,14 +218,14 @@ class Browser:
 
 @asynccontextmanager
 async def chromium(folder: Path) -> AsyncGenerator[Browser]:
-    """A browser whose profile is below a folder. It and its children end with the block."""
+    """Start a browser with its profile in `folder`. Stop it and its child processes on exit."""
     profile = folder / "chromium"
     process = await asyncio.create_subprocess_exec(
         *(CHROMIUM, "--headless=new", "--no-sandbox", "--remote-debugging-port=0"),
         *(f"--user-data-dir={profile}", "--no-first-run", "--disable-dev-shm-usage"),
         *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
         *("--disable-default-apps", "--disable-extensions", "--mute-audio", "--disable-gpu"),
-        # Whatever it may want of the world outside, it finds nobody.
+        # Make every host name except localhost fail to resolve.
         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
         "about:blank",
         stdin=DEVNULL,
@@ -233,7 +235,7 @@ async def chromium(folder: Path) -> AsyncGenerator[Browser]:
         start_new_session=True,
     )
     try:
-        port, path = await _where(process, profile / "DevToolsActivePort")
+        port, path = await _wait_for_endpoint(process, profile / "DevToolsActivePort")
         async with (
             ClientSession() as session,
             session.ws_connect(
@@ -250,11 +252,11 @@ async def chromium(folder: Path) -> AsyncGenerator[Browser]:
                 listening.cancel()
                 await asyncio.wait([listening])
     finally:
-        await _end(process)
+        await _stop(process)
 
 
-async def _where(process: Process, file: Path) -> tuple[int, str]:
-    """Its port and path, as it writes them down when it is ready."""
+async def _wait_for_endpoint(process: Process, file: Path) -> tuple[int, str]:
+    """Wait until Chromium has written its DevTools port and path to `file`, and return them."""
     try:
         async with asyncio.timeout(STARTS_WITHIN_S):
             while True:
@@ -268,8 +270,8 @@ async def _where(process: Process, file: Path) -> tuple[int, str]:
         raise ChromiumError(f"{CHROMIUM} did not start") from None
 
 
-async def _end(process: Process) -> None:
-    """It, and whatever it started."""
+async def _stop(process: Process) -> None:
+    """Wait briefly for the browser to exit, and then kill its process group."""
     with suppress(TimeoutError):
         async with asyncio.timeout(ENDS_WITHIN_S):
             await process.wait()
@@ -279,5 +281,5 @@ async def _end(process: Process) -> None:
 
 
 def _exception(details: dict[str, Any]) -> str:
-    said = details.get("exception", {}).get("description") or details.get("text", "")
-    return f"{said} ({details.get('url', '')}:{details.get('lineNumber', 0)})"
+    message = details.get("exception", {}).get("description") or details.get("text", "")
+    return f"{message} ({details.get('url', '')}:{details.get('lineNumber', 0)})"

@@ -1,7 +1,7 @@
-"""Settings of every test: Ctrl-C means something, and how thorough a run is.
+"""Settings for all tests: SIGINT handling, scheduling, and the size of a run.
 
-`./demo.sh test` takes the first seeds of each test and few examples of each property; with `--slow` it takes
-them all. Both are the same in every run.
+`./demo.sh test` runs only the first seeds of each test and a few examples of each property. With
+`--slow`, it runs all of them. Both modes are deterministic.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadGroupScheduling
 
 SEEDS_QUICK = 2
-"""Of the values of a parameter called `seed`; what goes beyond is marked slow."""
+"""Number of values of a `seed` parameter that run by default. Later values are marked as slow."""
 SHARED_SCENARIOS = (
     ("tests/tui/status/", "tests/tui/screens/chrome/test_chrome.py"),
     ("tests/tui/engines/redis/",),
@@ -25,8 +25,8 @@ SHARED_SCENARIOS = (
 settings.register_profile("quick", max_examples=25, deadline=None, derandomize=True)
 settings.register_profile("thorough", max_examples=200, deadline=None, derandomize=True)
 
-# A shell has its background jobs ignore Ctrl-C, what they start inherits that, and a program of ours
-# rightly keeps what it was told to ignore.
+# A shell starts background jobs with SIGINT ignored, and child processes inherit that setting.
+# Restore the handler, so that tests can interrupt the programs that they start.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -42,7 +42,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 class OneProcessPerFile(LoadGroupScheduling):
-    """Keeps the tests of a file, or of an `xdist_group`, in one process: what they share is made once."""
+    """Runs the tests of one file or `xdist_group` in one process, so that they share fixtures."""
 
     def _split_scope(self, nodeid: str) -> str:
         group = super()._split_scope(nodeid)
@@ -52,7 +52,7 @@ class OneProcessPerFile(LoadGroupScheduling):
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadGroupScheduling:
-    # The slow seeds of one file would keep one process busy long after the other has nothing to do.
+    # A slow run isn't grouped by file, because one file with many seeds would leave the other workers idle.
     quick = config.option.markexpr == "not slow"
     return (OneProcessPerFile if quick else LoadGroupScheduling)(config, log)
 

@@ -1,6 +1,6 @@
-"""Whole nodes in the simulator's world, asked and told things as tests of the core do.
+"""A simulated cluster of complete nodes, for tests of the core.
 
-Every packet goes through the real codec, so that a test also proves that what is said can be said.
+Every packet is encoded and decoded, so each test also checks that its messages are valid on the wire.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ CONDITIONS = LinkConditions(latency_us=(200, 2_000), tail=0)
 
 
 class CodedWorld(simulator.World):
-    """Notes what is sent, and hands over what the codec makes of it."""
+    """A simulation that records each packet, and encodes and decodes it before delivery."""
 
     def __init__(self, seed: int, config: Config) -> None:
         super().__init__(seed, config, CONDITIONS)
@@ -49,7 +49,7 @@ class CodedWorld(simulator.World):
         super()._send(host, replace(send, packet=_decode(data)))
 
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:
-        """At once."""
+        """Deliver a response to the test immediately, without network latency."""
         asked = self._pending_requests.pop(request, None)
         if asked is not None:
             host.open_requests.discard(request)
@@ -64,7 +64,7 @@ class CodedWorld(simulator.World):
 
 
 class World:
-    """Nodes n1, n2, ... that join through n1."""
+    """A simulated cluster of the nodes n1, n2, ..., which use n1 as their seed."""
 
     def __init__(self, size: int = 0, seed: int = 1, config: Config = DEMO) -> None:
         self.config = config
@@ -100,13 +100,13 @@ class World:
         self._world.resume(name)
 
     def change_disk(self, name: str, *writes: DiskWrite) -> None:
-        """Change what is on a disk behind its node's back."""
+        """Write directly to a node's disk, without notifying the node."""
         disk = self.hosts[NodeId(name)].disk
         for tables in {id(t): t for t in (disk.durable, disk._visible)}.values():
             tables.apply(writes)
 
     def cut(self, sender: str, receiver: str) -> None:
-        """One way."""
+        """Drop the traffic from `sender` to `receiver`, but not in the opposite direction."""
         self._world.network.cut(NodeId(sender), NodeId(receiver), both=False)
 
     def partition(self, *groups: tuple[str, ...]) -> None:
@@ -117,7 +117,7 @@ class World:
         self._world.network.heal()
 
     def lose(self, fraction: float) -> None:
-        """So many of all datagrams, from now on."""
+        """Drop this fraction of all datagrams from now on."""
         self._world.network.conditions = replace(CONDITIONS, loss=fraction)
 
     # --- time ------------------------------------------------------------------------------------
@@ -126,20 +126,20 @@ class World:
         self._world.run(self.now + int(seconds * SECOND))
 
     def until(self, condition: Callable[[], bool], seconds: float, what: str = "") -> float:
-        """Run until the condition holds; returns the virtual seconds it took."""
+        """Run until the condition holds, and return the elapsed virtual time in seconds."""
         start = self.now
         assert self._world.until(condition, int(seconds * SECOND)), (
             f"not within {seconds} s: {what}"
         )
         return (self.now - start) / SECOND
 
-    # --- questions -------------------------------------------------------------------------------
+    # --- requests --------------------------------------------------------------------------------
 
     def give(self, host: Host, event: Input) -> None:
         self._world._feed(host, event)
 
     def ask(self, name: str, request: Request) -> RequestId:
-        """Its answer will be in `replies`; none if the node dies before it."""
+        """Send a request. Its response is added to `replies`, unless the node exits first."""
         number = RequestId(next(self._asks))
 
         def answered(response: Response) -> None:
@@ -173,7 +173,7 @@ class World:
         )
 
     def agreed(self) -> bool:
-        """One view, one ring, everything filled."""
+        """Return whether all live nodes agree on the members and the ring, with no transfer left."""
         nodes = self.live()
         return (
             len({n.members.digest() for n in nodes}) == 1
@@ -187,9 +187,9 @@ class World:
         return ring.owners[partition_of(key, ring.partitions)]
 
     def drained(self) -> bool:
-        """No node keeps a write for another."""
+        """Return whether all hints have been delivered."""
         return not any(node.hints.depths() for node in self.live())
 
     def told(self, kind: type[T], by: str = "") -> list[T]:
-        """Payloads of the facts of one kind so far."""
+        """Return the reported events of one type, from all nodes or only from the node `by`."""
         return [f.payload for f in self.facts if isinstance(f.payload, kind) and by in ("", f.node)]

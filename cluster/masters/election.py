@@ -388,10 +388,6 @@ class Election:
         """Return the other voters that this node hasn't marked as dead."""
         return [name for name in self._members.others(MemberState.SUSPECT) if name in self.voters]
 
-    def count_valid_votes(self) -> int:
-        """Return the number of valid votes for this node, including its own."""
-        return len(self.supporters()) + self.own_vote_counts
-
     @property
     def own_vote_counts(self) -> bool:
         """Whether this node's vote for itself is valid and counts toward the majority."""

@@ -17,7 +17,7 @@ from cluster.effects import PutMeta, Records
 from cluster.facts import MasterChosen, TermBegan, TermEnded
 from cluster.inputs import TimerKey
 from cluster.masters.copying import MasterCopy, copy_page
-from cluster.masters.forwarding import ForwardedRequests
+from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.masters.replication import MasterWrites
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -33,7 +33,7 @@ from cluster.outbox import Outbox
 from cluster.store.operations import Operation, Operations
 from cluster.store.policy import PolicyMessage
 from cluster.values.members import NOBODY, MemberState, NodeId
-from cluster.values.snapshot import FollowedMaster, VotingState
+from cluster.values.snapshot import FollowedMaster
 
 _TERM_KEY = "reign"
 """Metadata key of the highest known term."""
@@ -41,12 +41,10 @@ _STALL_PERIODS = 5
 """Timer delay, in heartbeat intervals, above which the node assumes that it was paused itself."""
 
 
-class Failover:
+class Failover(ForwardingPolicy):
     """The request handling of the `failover` architecture. One master serves requests, and a
     follower takes over if the master times out.
     """
-
-    merges = False
 
     def __init__(
         self,
@@ -75,9 +73,6 @@ class Failover:
         """
         self._ticked_at = 0
 
-    def stores_vote(self) -> bool:
-        return False
-
     def boot(self) -> None:
         blob = self._records.meta(_TERM_KEY)
         self._term = int(blob) if blob and blob.isdigit() else 0
@@ -87,14 +82,8 @@ class Failover:
     def _schedule_tick(self) -> None:
         self._out.set_timer(("policy", "tick"), self._out.now + self._config.herald_period_us)
 
-    def voting_state(self) -> VotingState | None:
-        return None
-
     def rule(self) -> FollowedMaster:
         return FollowedMaster(self._master, self._term, self._is_master)
-
-    def queued(self) -> int:
-        return 0
 
     # --- choosing the master ------------------------------------------------------------------
 
@@ -197,9 +186,6 @@ class Failover:
 
     def expired(self, op: Operation) -> None:
         self._relays.expired(op, "the disk did not respond in time")
-
-    def peer_lost(self, name: NodeId) -> None:
-        self._relays.on_peer_lost(name)
 
     # --- messages from peers ------------------------------------------------------------------
 

@@ -17,20 +17,18 @@ from collections.abc import Callable
 from cluster.config import ArchitectureConfig
 from cluster.facts import MasterChosen, Outcome
 from cluster.inputs import TimerKey
-from cluster.masters.forwarding import ForwardedRequests
+from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.messages import Relayed
 from cluster.outbox import Outbox
 from cluster.store.operations import ClientResponse, Operation, Operations
 from cluster.store.policy import PolicyMessage
 from cluster.store.ring import fixed_master
 from cluster.values.members import NodeId
-from cluster.values.snapshot import FollowedMaster, VotingState
+from cluster.values.snapshot import FollowedMaster
 
 
-class SingleMaster:
+class SingleMaster(ForwardingPolicy):
     """The policy of the `single` architecture, in which one master stores all data."""
-
-    merges = False
 
     def __init__(self, out: Outbox, config: ArchitectureConfig, relays: ForwardedRequests) -> None:
         self._out = out
@@ -41,9 +39,6 @@ class SingleMaster:
     @property
     def _is_master(self) -> bool:
         return self._out.name == self._master
-
-    def stores_vote(self) -> bool:
-        return False
 
     def boot(self) -> None:
         self._out.emit(MasterChosen(self._master, 0, "it is the fixed master"))
@@ -56,9 +51,6 @@ class SingleMaster:
     def expired(self, op: Operation) -> None:
         self._relays.expired(op)
 
-    def peer_lost(self, name: NodeId) -> None:
-        self._relays.on_peer_lost(name)
-
     def timer(self, key: TimerKey) -> None:
         """Do nothing, because this policy sets no timers."""
 
@@ -69,14 +61,8 @@ class SingleMaster:
     def damaged(self) -> None:
         """Do nothing, because there is no other replica to recover from."""
 
-    def voting_state(self) -> VotingState | None:
-        return None
-
     def rule(self) -> FollowedMaster:
         return FollowedMaster(self._master, 0, self._is_master)
-
-    def queued(self) -> int:
-        return 0
 
 
 class Primary(SingleMaster):

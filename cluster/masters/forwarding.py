@@ -15,6 +15,7 @@ from cluster.messages import (
 from cluster.outbox import Outbox
 from cluster.store.operations import Operation, Operations
 from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import VotingState
 from cluster.values.versions import has_value
 
 
@@ -100,3 +101,22 @@ class ForwardedRequests:
             self.finish_unknown(op, op.last_error or local_reason)
             return
         self.finish_unknown(op, f"the master, {op.relayed_to}, did not respond in time")
+
+
+class ForwardingPolicy:
+    """The defaults of a `Policy` whose nodes forward requests to a master."""
+
+    merges = False
+    _relays: ForwardedRequests
+
+    def stores_vote(self) -> bool:
+        return False
+
+    def peer_lost(self, name: NodeId) -> None:
+        self._relays.on_peer_lost(name)
+
+    def voting_state(self) -> VotingState | None:
+        return None
+
+    def queued(self) -> int:
+        return 0

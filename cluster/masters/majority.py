@@ -71,7 +71,7 @@ from cluster.facts import MasterChosen, TermBegan, TermEnded, TermRefused
 from cluster.inputs import TimerKey
 from cluster.masters.copying import MasterCopy, copy_page
 from cluster.masters.election import Election
-from cluster.masters.forwarding import ForwardedRequests
+from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.masters.read_index import ReadIndex
 from cluster.masters.recovery import Recovery
 from cluster.masters.replication import MasterWrites
@@ -100,12 +100,10 @@ _RECOVERY_TIMEOUTS_MAX = 20
 """Maximum duration of a recovery, as a multiple of `survey_timeout_us`."""
 
 
-class Majority:
+class Majority(ForwardingPolicy):
     """The request handling of the `majority` architecture. The nodes elect a master, and a write
     succeeds once a majority has stored it.
     """
-
-    merges = False
 
     def __init__(
         self,
@@ -193,9 +191,6 @@ class Majority:
     def voting_state(self) -> VotingState:
         """Return this node's role in elections."""
         return self._election.state()
-
-    def queued(self) -> int:
-        return 0
 
     # --- timers -------------------------------------------------------------------------------
 
@@ -458,9 +453,6 @@ class Majority:
 
     def expired(self, op: Operation) -> None:
         self._relays.expired(op, "a majority did not confirm it in time")
-
-    def peer_lost(self, name: NodeId) -> None:
-        self._relays.on_peer_lost(name)
 
     # --- messages from peers ------------------------------------------------------------------
 

@@ -2,7 +2,7 @@
 
 The master numbers its writes consecutively, stores each one and sends it to all members
 (`MasterWrites`). A follower stores the writes in order, and copies all data again if it misses one
-(`MasterCopy`). The policy decides which node is master and how many disks must store a write.
+(`copying.MasterCopy`). The policy decides which node is master and how many disks must store a write.
 
 Writes are ordered by (term, sequence number). A record is an ordinary `Versions`, so storage,
 clients and exports work without knowing about masters. It has one sibling, whose actor encodes the

@@ -11,7 +11,7 @@ The next round compares the trees again, and so finds the differences that remai
 A node runs one round at a time, repairs at most `leaves_per_round` leaves per round, and sends one
 page per step. It postpones a round while more than `busy_operations` client operations are open. A
 partition that this node stores but doesn't own is repaired in one direction only, from this node to
-the owner (see `MisplacedCopies`).
+the owner (see `cluster.store.misplaced`).
 """
 
 from __future__ import annotations

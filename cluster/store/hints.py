@@ -11,7 +11,7 @@ reassigned to the partition's current owners.
 Two limits apply:
 
 - A hint that isn't delivered within `hint_window_us` expires, and the node emits `HintsExpired`.
-  The record stays until every owner has it (see `antientropy.MisplacedCopies`).
+  The record stays until every owner has it (see `cluster.store.misplaced`).
 - The node stores up to `hints_max` hints per target. It rejects further hints, and doesn't
   acknowledge a write that depends on a rejected hint.
 """

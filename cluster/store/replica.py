@@ -278,13 +278,6 @@ class Replica:
             return NO_TOKEN
         return fencing_token(record.versions, versions)
 
-    def fence_message(self, partition: int, key: bytes, versions: Versions) -> str:
-        """Return an error message if a write must be rejected because a newer fencing token exists.
-        Return an empty string if the write is allowed.
-        """
-        higher_token = self.find_fence(partition, key, versions)
-        return fence_text(higher_token, self._out.name) if higher_token.number else ""
-
     def write(
         self,
         partition: int,

@@ -2,7 +2,7 @@
 page.
 
 A new owner doesn't count towards read quorums until it has merged the partition from N-W+1 complete
-replicas, because these overlap every write quorum of the previous ring. `TransferSource` defines
+replicas, because these overlap every write quorum of the previous ring. The `sender` module defines
 which replicas are complete. The new owner queries the other owners first, and then every other live
 member. There might not be enough complete replicas, for example in a new cluster, or when two of
 three owners are replaced at once under different membership views. In that case, the transfer

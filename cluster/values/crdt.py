@@ -20,7 +20,7 @@ plain write. A delete therefore never loses an addition that it hasn't seen, and
 after a delete can't be confused with its earlier updates.
 
 Clients repeat additions to a set, so two replicas can each apply an attempt of the same addition.
-The record's receipts link the two dots, and the removal of one dot removes both (`state_of`).
+The record's receipts link the two dots, and the removal of one dot removes both (`typed_records`).
 
 Updating one element rewrites the whole value, whose size is limited by `set_elements_max`,
 `map_fields_max` and `value_bytes_max`. Deltas aren't sent between replicas.
@@ -285,7 +285,7 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
 
     Each element has the dots of the additions that haven't been replaced, and a removal deletes
     only the dots that it has seen (ORSWOT: Bieniusa et al. 2012). Adding an element again replaces
-    its dots, except those that still have a receipt (`_keep_receipted`).
+    its dots, except those that still have a receipt (see `typed_records`).
     """
 
     members: Members

@@ -140,7 +140,7 @@ def _drop_repeats(versions: Versions, receipts: Receipts, deleted: tuple[Sibling
     """Return `versions` with `receipts`, and without the siblings that repeat a superseded write.
 
     A typed sibling also contains earlier updates, so it is dropped only if it is in `deleted`.
-    Otherwise, `cluster.values.crdt` removes the repeated update from the value.
+    Otherwise, `cluster.values.typed_records` removes the repeated update from the value.
     """
     live = {(s.actor, s.counter) for s in versions.siblings}
     superseded = {r.write for r in receipts if (r.actor, r.counter) not in live}

@@ -112,7 +112,9 @@ def test_random_master_messages_never_crash_a_node(kind: ArchitectureName, seed:
     for number in range(600):
         name, sender = rng.choice(FOUNDERS), rng.choice(SENDERS)
         if them.world.host(name).node is None:
-            them.start(name)  # the node halted on a claim with a later epoch of its name
+            them.start(
+                name
+            )  # The node halted because a message announced a later boot of its name.
         epoch = them.world.host(sender).disk.epoch if sender in FOUNDERS else 5
         packet = Packet("masterless", NodeId(sender), epoch, number, 0, False, junk.body())
         give(them.world, name, packet)

@@ -108,7 +108,7 @@ def test_every_leaf_is_one_range_of_positions(leaves: int) -> None:
 
 @pytest.mark.parametrize("seed", range(5))
 def test_incrementally_updated_tree_equals_a_rebuilt_tree(seed: int) -> None:
-    """This also holds when writes arrive between two pages of the rebuild."""
+    """A rebuilt tree matches the incremental tree, even if writes arrive during the rebuild."""
     print(f"seed {seed}")
     rng = Random(seed)
     config = replace(DEMO, repair=replace(DEMO.repair, page_bytes=300, rebuild_period_us=SECOND))
@@ -153,7 +153,7 @@ def test_equal_replicas_cost_one_exchange_per_node_pair_and_period(world: World)
     world.run(2 * PERIOD)
     said = bodies(world, before)
     roots = [b for b in said if isinstance(b, TreeRoots)]
-    assert 10 <= len(roots) <= 25  # ten pairs of five nodes, two periods
+    assert 10 <= len(roots) <= 25  # Five nodes form ten pairs, and the test runs for two periods.
     answers = [b for b in said if isinstance(b, TreeLeaves)]
     assert len(answers) == len(roots)
     assert not any(answer.differing for answer in answers)
@@ -170,7 +170,8 @@ def test_lost_record_is_repaired_within_two_periods(world: World) -> None:
     world.until(lambda: equal(world, 100), 2 * PERIOD + 1, "the record to come back")
     world.until(lambda: clean(world), 2 * PERIOD, "clean trees again")
     repaired = [c for c in world.told(TreeCompared) if c.keys_repaired]
-    assert 1 <= sum(c.keys_repaired for c in repaired) <= 4  # each of three pairs may see it
+    # Each of the three pairs of owners might report the difference.
+    assert 1 <= sum(c.keys_repaired for c in repaired) <= 4
     assert {victim} & {c.peer for c in repaired} or any(
         c for c in world.told(TreeCompared, by=victim) if c.keys_repaired
     )

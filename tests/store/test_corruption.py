@@ -24,7 +24,7 @@ def agreed(world: World) -> bool:
     )
 
 
-def grown(facts: list[Fact]) -> World:
+def populated_cluster(facts: list[Fact]) -> World:
     world = World(7, DEMO)
     world.watchers.append(facts.append)
     for index in range(1, 6):
@@ -40,7 +40,7 @@ def grown(facts: list[Fact]) -> World:
 
 def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> None:
     facts: list[Fact] = []
-    world = grown(facts)
+    world = populated_cluster(facts)
     disk = world.host("n2").disk
     spoiled = disk.record_keys()[:10]
     for place in spoiled:
@@ -59,7 +59,7 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
 
 def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> None:
     facts: list[Fact] = []
-    world = grown(facts)
+    world = populated_cluster(facts)
     node = world.host("n2").node
     assert node is not None
     key = next(
@@ -85,7 +85,7 @@ def test_node_with_corrupt_metadata_restarts_and_refills_every_partition() -> No
     world.run(0.5)
     world.kill("n1")
     world.hosts[NodeId("n1")].disk.durable.metas["memory"] = b"\xc1 nonsense"
-    world.start("n1")  # without seeds, so only the corrupt metadata lists the peers
+    world.start("n1")  # The node has no seeds, so only its corrupt metadata lists the peers.
     assert len(world.node("n1").transfers.receiving) == 64
     assert RecordCorrupted("memory", -1, 1) in world.told(RecordCorrupted, by="n1")
     world.until(world.agreed, 30, "the others to find it again")

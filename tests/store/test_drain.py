@@ -29,11 +29,11 @@ def read(world: World, at: str, key: bytes, r: int = 0) -> set[bytes | None]:
     return {s.value for s in response.versions.siblings}
 
 
-def gone(world: World, name: str) -> bool:
+def has_exited(world: World, name: str) -> bool:
     return world.hosts[NodeId(name)].node is None
 
 
-def ends(world: World, name: str) -> list[str]:
+def drain_outcomes(world: World, name: str) -> list[str]:
     return [end.outcome for end in world.told(DrainEnded, by=name)]
 
 
@@ -56,10 +56,10 @@ def test_leaving_node_exits_only_after_its_data_is_readable_elsewhere(world: Wor
         return request in world.replies
 
     world.until(unfilled_while_present, 5, "n3 to leave")
-    assert ends(world, "n3") == ["drained"]
+    assert drain_outcomes(world, "n3") == ["drained"]
     assert left
     assert left[0] == 0
-    assert gone(world, "n3")
+    assert has_exited(world, "n3")
     for i in range(80):
         assert read(world, "n1", b"key%d" % i) == {b"v%d" % i}
 
@@ -78,7 +78,7 @@ def test_write_stored_only_on_the_leaving_node_survives() -> None:
     world.until(world.agreed, 10, "one view")
     request = world.ask("n3", LeaveCommand())
     world.until(lambda: request in world.replies, 5, "n3 to leave")
-    assert ends(world, "n3") == ["drained"]
+    assert drain_outcomes(world, "n3") == ["drained"]
     for i in range(10):
         assert read(world, "n1", b"alone%d" % i) == {b"v"}
 
@@ -91,7 +91,7 @@ def test_no_write_is_lost_while_a_node_leaves(world: World) -> None:
         asked[world.ask(f"n{1 + i % 2}", PutRequest(key, key))] = key
         world.run(0.005)
     world.run(3)
-    assert gone(world, "n3")
+    assert has_exited(world, "n3")
     for request, key in asked.items():
         response = world.replies[request]
         assert isinstance(response, WriteResponse)
@@ -100,7 +100,7 @@ def test_no_write_is_lost_while_a_node_leaves(world: World) -> None:
 
 
 def test_client_load_does_not_prevent_a_leave() -> None:
-    """Background tree comparisons yield to clients for up to half a minute."""
+    """Client load postpones anti-entropy by up to half a minute, but must not delay a drain."""
     repair = replace(DEMO.repair, busy_operations=-1, exchange_period_us=120 * SECOND)
     world = World(3, config=replace(DEMO, repair=repair))
     world.until(world.agreed, 5, "a ring")
@@ -108,21 +108,21 @@ def test_client_load_does_not_prevent_a_leave() -> None:
         put(world, f"n{1 + i % 3}", b"key%d" % i, b"v%d" % i)
     request = world.ask("n3", LeaveCommand())
     world.until(lambda: request in world.replies, 4, "n3 to leave")
-    assert ends(world, "n3") == ["drained"]
+    assert drain_outcomes(world, "n3") == ["drained"]
 
 
 def test_a_lone_node_leaves_without_hanging() -> None:
     world = World(1)
     world.run(1)
     world.call("n1", LeaveCommand(), 2)
-    assert ends(world, "n1") == ["alone"]
-    assert gone(world, "n1")
+    assert drain_outcomes(world, "n1") == ["alone"]
+    assert has_exited(world, "n1")
 
 
 def test_all_nodes_can_leave_at_once(world: World) -> None:
     requests = [world.ask(f"n{i}", LeaveCommand()) for i in range(1, 6)]
     world.until(lambda: all(r in world.replies for r in requests), 4, "everybody to leave")
-    assert all(gone(world, f"n{i}") for i in range(1, 6))
+    assert all(has_exited(world, f"n{i}") for i in range(1, 6))
 
 
 @pytest.mark.parametrize("pause_s", [0.3, 2])
@@ -133,7 +133,7 @@ def test_sequential_shutdown_leaves_each_key_on_a_write_quorum_of_disks(
     for name in names:
         world.ask(name, LeaveCommand())
         world.run(pause_s)
-    world.until(lambda: all(gone(world, name) for name in names), 10, "everybody to leave")
+    world.until(lambda: all(has_exited(world, name) for name in names), 10, "everybody to leave")
     kept = [disk for disk in (world.hosts[NodeId(n)].disk for n in names) if not disk.meta("left")]
     for i in range(80):
         key = b"key%d" % i
@@ -152,13 +152,13 @@ def test_leave_times_out_and_reports_what_it_waited_for() -> None:
     took = world.until(lambda: request in world.replies, 10, "n3 to leave")
     limit = (DEMO.data.drain_max_us + DEMO.membership.leave_linger_us) / SECOND
     assert limit <= took <= limit + 0.5
-    assert ends(world, "n3") == ["timeout"]
+    assert drain_outcomes(world, "n3") == ["timeout"]
     assert any(p.row.waiting_on for p in world.told(DrainProgressed, by="n3"))
 
 
 def test_drained_node_coordinates_requests_without_owning_partitions(world: World) -> None:
     assert world.call("n3", DrainCommand(on=True)) is None
-    world.until(lambda: ends(world, "n3") == ["drained"], 5, "n3 to be drained")
+    world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")
     node = world.node("n3")
     assert node.placement.owned() == ()
     assert all(n.members.alive(NodeId("n3")) for n in world.live() if n.name != "n3")
@@ -173,7 +173,7 @@ def test_drain_survives_a_restart_and_can_be_reverted(
     world: World,
 ) -> None:
     world.call("n3", DrainCommand(on=True))
-    world.until(lambda: ends(world, "n3") == ["drained"], 5, "n3 to be drained")
+    world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")
     world.kill("n3")
     world.start("n3")
     world.run(2)
@@ -186,7 +186,7 @@ def test_drain_survives_a_restart_and_can_be_reverted(
 
 def test_false_death_declaration_does_not_end_a_drain(world: World) -> None:
     world.call("n3", DrainCommand(on=True))
-    world.until(lambda: ends(world, "n3") == ["drained"], 5, "n3 to be drained")
+    world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")
     world.pause("n3")
     world.until(lambda: world.all_see("n3", MemberState.DEAD), 10)
     world.resume("n3")
@@ -204,7 +204,7 @@ def test_leaving_node_hands_its_hints_to_other_nodes(world: World) -> None:
     kept = world.node(keeper).hints.depth(NodeId("n2"))
     request = world.ask(keeper, LeaveCommand())
     world.until(lambda: request in world.replies, 8, "the keeper to leave")
-    assert ends(world, keeper) == ["drained"]
+    assert drain_outcomes(world, keeper) == ["drained"]
     assert sum(h.count for h in world.told(HintsHandedOver, by=keeper)) >= kept
     world.start("n2")
     world.until(world.agreed, 10, "n2 to be back")
@@ -248,7 +248,7 @@ def test_two_leaves_and_a_join_can_overlap(world: World) -> None:
     requests = [world.ask(name, LeaveCommand()) for name in ("n2", "n4")]
     world.start("n6", ("n1",))
     world.until(lambda: all(r in world.replies for r in requests), 8, "both to leave")
-    assert ends(world, "n2") == ends(world, "n4") == ["drained"]
+    assert drain_outcomes(world, "n2") == drain_outcomes(world, "n4") == ["drained"]
     world.until(world.agreed, 8, "the rest to settle")
     for i in range(80):
         assert read(world, "n6", b"key%d" % i) == {b"v%d" % i}

@@ -23,7 +23,7 @@ CONFIG = replace(DEMO, data=replace(DEMO.data, hint_window_us=10 * SECOND))
 
 
 @pytest.fixture
-def lone() -> World:
+def single_node() -> World:
     world = World(1, config=CONFIG)
     world.run(30)
     return world
@@ -35,18 +35,18 @@ def hints_of_mixed_age(now: int) -> tuple[PutHint, ...]:
     return tuple(PutHint(ABSENT, 3, b"key%d" % i, now - age) for i, age in enumerate(ages))
 
 
-def test_overdue_hints_expire_after_a_restart(lone: World) -> None:
-    now = lone.now
-    lone.kill("n1")
-    lone.change_disk("n1", *hints_of_mixed_age(now))
-    lone.start("n1")
-    assert lone.node("n1").hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
-    lone.until(lambda: bool(lone.told(HintsExpired)), 5)
-    assert lone.told(HintsExpired) == [HintsExpired(ABSENT, 20, now - 20 * SECOND)]
+def test_overdue_hints_expire_after_a_restart(single_node: World) -> None:
+    now = single_node.now
+    single_node.kill("n1")
+    single_node.change_disk("n1", *hints_of_mixed_age(now))
+    single_node.start("n1")
+    assert single_node.node("n1").hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
+    single_node.until(lambda: bool(single_node.told(HintsExpired)), 5)
+    assert single_node.told(HintsExpired) == [HintsExpired(ABSENT, 20, now - 20 * SECOND)]
 
 
-async def test_hints_from_lmdb_expire_oldest_first(lone: World, tmp_path: Path) -> None:
-    node, now = lone.node("n1"), lone.now
+async def test_hints_from_lmdb_expire_oldest_first(single_node: World, tmp_path: Path) -> None:
+    node, now = single_node.node("n1"), single_node.now
     persisted: list[int] = []
     store = Store(tmp_path / "n1", "n1", "test", 64)
     try:
@@ -65,16 +65,16 @@ async def test_hints_from_lmdb_expire_oldest_first(lone: World, tmp_path: Path) 
     assert hints.depths() == (HintCount(ABSENT, 20, now - SECOND),)
 
 
-def test_rewriting_a_key_keeps_the_stored_age_of_its_hint(lone: World) -> None:
-    hints = lone.node("n1").hints
+def test_rewriting_a_key_keeps_the_stored_age_of_its_hint(single_node: World) -> None:
+    hints = single_node.node("n1").hints
     first = hints.add(ABSENT, 3, b"key")
-    lone.run(2)
+    single_node.run(2)
     assert hints.add(ABSENT, 3, b"key") == first
 
 
-def test_hint_from_the_future_does_not_hide_newer_hints(lone: World) -> None:
-    now = lone.now
-    lone.kill("n1")
-    lone.change_disk("n1", PutHint(ABSENT, 3, b"key", now + 3_600 * SECOND))
-    lone.start("n1")
-    assert lone.node("n1").hints.depths() == (HintCount(ABSENT, 1, now),)
+def test_hint_from_the_future_does_not_hide_newer_hints(single_node: World) -> None:
+    now = single_node.now
+    single_node.kill("n1")
+    single_node.change_disk("n1", PutHint(ABSENT, 3, b"key", now + 3_600 * SECOND))
+    single_node.start("n1")
+    assert single_node.node("n1").hints.depths() == (HintCount(ABSENT, 1, now),)

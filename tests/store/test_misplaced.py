@@ -24,7 +24,7 @@ def values(world: World, name: str, key: bytes) -> set[bytes | None]:
 
 
 def test_write_accepted_under_a_smaller_ring_reaches_the_owners_in_the_full_ring() -> None:
-    # Two partitions overlap: n1 and n4 are removed from the ring, and then n5 is isolated. The
+    # Two network partitions overlap: n1 and n4 are removed from the ring, and then n5 is isolated. The
     # writes that n2 and n3 accept as owners reach no owner in the full ring.
     world = World(5)
     world.until(world.agreed, 10)

@@ -289,7 +289,7 @@ def test_blocked_transfer_reports_what_it_waits_for() -> None:
 
 
 def test_three_survivors_of_five_finish_all_transfers_and_stop_fetching(world: World) -> None:
-    """The survivors must not wait for each other as transfer sources."""
+    """The surviving nodes must not deadlock by waiting for each other as transfer sources."""
     for i in range(60):
         write(world, "n1", b"key%d" % i, b"v%d" % i)
     world.kill("n3")
@@ -485,7 +485,8 @@ def test_absent_response_during_a_partition_lists_the_unreachable_side(world: Wo
     large, small = ("n3", "n4", "n5"), ("n1", "n2")
     world.partition(small, large)
     denied = 0
-    for since_s in (0, 3, 15):  # before the other side is dead, after that, and after its removal
+    # Read before the other side is marked as dead, after that, and after its removal.
+    for since_s in (0, 3, 15):
         world.run(since_s)
         for i in range(30):
             for at, other, beyond in (("n1", "n4", small), ("n4", "n1", large)):

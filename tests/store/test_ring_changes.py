@@ -21,7 +21,7 @@ SLOW = replace(
     ring=replace(DEMO.ring, partitions=16),
     data=replace(DEMO.data, transfer_page_bytes=1_000, transfer_bytes_per_s=100_000),
 )
-"""Small pages and low bandwidth, so that the ring changes during transfers."""
+"""A config with small pages and low bandwidth, so that the ring changes during transfers."""
 
 
 class Churn:

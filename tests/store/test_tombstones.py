@@ -186,7 +186,7 @@ def test_old_write_that_arrives_after_reaping_resurrects_nothing(
     sender = next(n for n in NAMES if n != target)
     for number, hint_for in ((0, ""), (7, ""), (8, "n3")):
         body = ReplicaWrite(number, place(key), key, late, NodeId(hint_for))
-        say(world, sender, target, body)
+        deliver(world, sender, target, body)
     world.run(1)
     assert holders(world, key) == []
     assert all(shown(world, at, key) == set() for at in NAMES)
@@ -196,7 +196,9 @@ def test_old_write_that_arrives_after_reaping_resurrects_nothing(
     assert len(found(world, "n1", key).siblings) == 1
 
 
-def say(world: World, sender: str, target: str, body: ReplicaWrite | ReapAsk | ReapCommit) -> None:
+def deliver(
+    world: World, sender: str, target: str, body: ReplicaWrite | ReapAsk | ReapCommit
+) -> None:
     node = world.node(sender)
     packet = Packet("masterless", node.name, node.epoch, 10**9, 0, False, body)
     event = Received(packet, world.hosts[node.name].address, 50)
@@ -212,10 +214,10 @@ def test_write_between_the_reap_proposal_and_its_commit_is_kept(world: World) ->
     owner = str(world.owners(key)[0])
     proposer = next(name for name in NAMES if name != owner)
     members = tuple(NodeId(name) for name in NAMES)
-    say(world, proposer, owner, ReapAsk(1, place(key), members, rows))
+    deliver(world, proposer, owner, ReapAsk(1, place(key), members, rows))
     world.run(0.1)
     put(world, owner, key, b"new")
-    say(world, proposer, owner, ReapCommit(place(key), rows))
+    deliver(world, proposer, owner, ReapCommit(place(key), rows))
     world.run(0.1)
     record = world.hosts[NodeId(owner)].disk.record(place(key), key)
     assert record is not None
@@ -229,8 +231,8 @@ def test_reap_commit_without_a_prior_confirmation_is_ignored(world: World) -> No
     put(world, "n1", key, b"old")
     delete(world, "n1", key)
     world.run(0.2)
-    say(world, "n1", "n2", ReapCommit(place(key), ((key, found(world, "n1", key)),)))
-    say(world, "n2", "n1", ReapCommit(place(key), ((key, found(world, "n1", key)),)))
+    deliver(world, "n1", "n2", ReapCommit(place(key), ((key, found(world, "n1", key)),)))
+    deliver(world, "n2", "n1", ReapCommit(place(key), ((key, found(world, "n1", key)),)))
     world.run(0.1)
     assert set(holders(world, key)) == set(world.owners(key))
 
@@ -243,7 +245,7 @@ def test_member_unknown_to_the_proposer_blocks_reaping(world: World) -> None:
     versions = found(world, "n1", key)
     ask = ReapAsk(1, place(key), (NodeId("n1"), NodeId("n2")), ((key, versions),))
     before = len(world.sent)
-    say(world, "n1", "n2", ask)
+    deliver(world, "n1", "n2", ask)
     world.run(0.1)
     answers = [p.body for _, _, p in world.sent[before:] if type(p.body).__name__ == "ReapAnswer"]
     assert [answer for answer in answers if getattr(answer, "agreed", None)] == []
@@ -306,7 +308,7 @@ def test_counter_restarts_from_zero_after_its_tombstone_is_reaped(world: World) 
     assert {typed(found(world, at, key)) for at in NAMES} == {("counter", 5)}
 
 
-def hurt(world: World, rng: Random, fault: str, victim: str) -> None:
+def inject_fault(world: World, rng: Random, fault: str, victim: str) -> None:
     if fault == "pause":
         world.pause(victim)
     elif fault == "partition":
@@ -317,7 +319,7 @@ def hurt(world: World, rng: Random, fault: str, victim: str) -> None:
         world.kill(victim)
 
 
-def mend(world: World, fault: str, victim: str) -> None:
+def heal_fault(world: World, fault: str, victim: str) -> None:
     if fault == "pause":
         world.resume(victim)
     elif fault in ("kill", "wipe"):
@@ -342,7 +344,7 @@ def test_no_key_is_resurrected_or_lost_under_random_faults(seed: int) -> None:
         for key in fresh:
             put(world, rng.choice(NAMES), key, b"v")
         kept |= set(fresh)
-        hurt(world, rng, fault, victim)
+        inject_fault(world, rng, fault, victim)
         world.run(rng.choice([0.2, 2, 6]))
         for key in rng.sample(sorted(kept), 6):
             at = rng.choice([n.name for n in world.live()])
@@ -354,7 +356,7 @@ def test_no_key_is_resurrected_or_lost_under_random_faults(seed: int) -> None:
             if isinstance(answer, WriteResponse) and answer.outcome == "ok":
                 deleted.add(key)
         world.run(rng.choice([0.2, 4, 12]))
-        mend(world, fault, victim)
+        heal_fault(world, fault, victim)
         world.until(lambda: world.agreed() and world.drained(), 60, f"calm after {fault} {victim}")
         for key in sorted(deleted):
             assert shown(world, rng.choice(NAMES), key) == set(), key

@@ -132,7 +132,7 @@ def test_progress_under_an_older_ring_is_discarded_after_a_restart() -> None:
     world.until(lambda: any(r.keys > 30 for r in running(world, "n4")), 10)
     world.start("n5", ("n1",))
     world.until(lambda: "n5" in world.node("n4").placement.ring.members, 5)
-    world.run(0.0015)  # the new ring is on disk, but no page for it yet
+    world.run(0.0015)  # The new ring is on disk, but no transferred page is yet.
     world.kill("n4")
     told = len(world.facts)
     world.start("n4")

@@ -38,7 +38,7 @@ from tests.world import World
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
-def strangers(world: World, key: bytes) -> list[str]:
+def non_owners(world: World, key: bytes) -> list[str]:
     """Return the nodes that don't own the key."""
     return [name for name in sorted(world.hosts) if name not in world.owners(key)]
 
@@ -126,7 +126,7 @@ def test_update_with_a_lost_response_is_indeterminate_and_not_retried(
     world: World,
 ) -> None:
     key = b"score"
-    at = strangers(world, key)[0]
+    at = non_owners(world, key)[0]
     for owner in world.owners(key):
         world.cut(owner, at)
     response = world.call(at, UpdateRequest(key, CounterAdd(1)))
@@ -140,7 +140,7 @@ def test_update_with_a_lost_response_is_indeterminate_and_not_retried(
 
 def test_put_with_a_lost_response_is_forwarded_again(world: World) -> None:
     key = b"score"
-    at = strangers(world, key)[0]
+    at = non_owners(world, key)[0]
     world.cut(world.owners(key)[0], at)
     response = world.call(at, PutRequest(key, b"v"))
     assert isinstance(response, WriteResponse)
@@ -194,7 +194,7 @@ def test_replica_uses_a_new_actor_after_a_restart_wipe_or_drop(world: World, how
     world.run(0.1)
     if how == "dropped and got it back":
         world.change_disk(owner, DropRecord(partition, key))
-        world.call(owner, GetRequest(key))  # read repair brings it back
+        world.call(owner, GetRequest(key))  # Read repair restores the record.
     else:
         world.kill(owner)
         world.run(0.5)

@@ -75,7 +75,7 @@ steps = st.lists(
 )
 
 
-def play(script: list[tuple[str, int, int | None]]) -> Replicas:
+def run_script(script: list[tuple[str, int, int | None]]) -> Replicas:
     world = Replicas()
     for what, a, b in script:
         if what == "put":
@@ -93,7 +93,7 @@ def play(script: list[tuple[str, int, int | None]]) -> Replicas:
 def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
     script: list[tuple[str, int, int | None]],
 ) -> None:
-    world = play(script)
+    world = run_script(script)
     a, b, c = (world.versions(i) for i in range(3))
     assert merge(a, b) == merge(b, a)
     assert merge(merge(a, b), c) == merge(a, merge(b, c))
@@ -105,7 +105,7 @@ def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
 def test_write_survives_until_a_client_that_observed_it_replaces_it(
     script: list[tuple[str, int, int | None]],
 ) -> None:
-    world = play(script)
+    world = run_script(script)
     everything = merge(merge(world.versions(0), world.versions(1)), world.versions(2))
     left = {s.value for s in everything.siblings}
     expected = {b"%d" % i for i in range(1, world.writes + 1)} - world.superseded
@@ -138,7 +138,7 @@ def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
 
 
 def test_reusing_an_actor_after_dropping_its_record_would_lose_a_write() -> None:
-    # Why actor_for_write exists (Riak's kv679): the same dot for two different writes.
+    # Reusing an actor gives two writes the same dot (Riak's kv679). `actor_for_write` prevents this.
     first = put(EMPTY, {}, "n1.5.1", b"first", "", 0)
     again = put(EMPTY, {}, "n1.5.1", b"second", "", 0)
     assert {s.value for s in merge(first, again).siblings} != {b"first", b"second"}
