@@ -202,7 +202,7 @@ def stage_scene(
     scene = Scene(
         view=view,
         now=now,
-        own=False,
+        can_inject_faults=False,
         frozen=performance.director.frozen,
         motion=False,
         zone_us=utc_offset_us,

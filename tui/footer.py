@@ -74,7 +74,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
                 label = footer_label(key, scene, screen)
                 labels = (label, _SHORT_LABELS.get(action, label))
                 actions = (action, _PAIRS[action]) if action in _PAIRS else (action,)
-                found.append(FooterAction(key.cap, labels, actions, rank, trailing))
+                found.append(FooterAction(key.key_label, labels, actions, rank, trailing))
         return found
 
     urgent: dict[Action, int] = {"live": 0, "freeze": 0} if scene.frozen else {}
@@ -108,7 +108,7 @@ def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         arrows.append(
             FooterAction("←→", (observed.rings[0].layout.terms.range,), ("left", "right"), 1)
         )
-    elif screen == "flow" and scene.look.true_scale:
+    elif screen == "flow" and scene.story_selection.true_scale:
         arrows.append(FooterAction("←→", ("cause, effect", "cause"), ("left", "right"), 1))
     elif screen in _HORIZONTAL:
         arrows.append(FooterAction("←→", _HORIZONTAL[screen], ("left", "right"), 1))
@@ -121,7 +121,9 @@ def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     """
     time: dict[Action, int] = {"previous_mark": 3, "slower": 5, "step_back": 6}
     if screen == "flow" and not scene.view.observed.links:
-        scaled: dict[Action, int] = {"turn": 3, "gossip": 3} if scene.look.true_scale else {}
+        scaled: dict[Action, int] = (
+            {"turn": 3, "gossip": 3} if scene.story_selection.true_scale else {}
+        )
         return {"freeze": 4, "write": 2, "zoom": 3, **scaled, "replay": 5, **time}
     if screen == "key" and engine_info(scene.view) is not None:
         return {"find": 1, "replay": 6, **time}
@@ -136,7 +138,10 @@ def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
         ranks["next_ring"] = 1
     if not troubled or (selected and not down):
         ranks["kill"] = 2 if not troubled else 5
-    ranks |= {"replay": 2 if troubled or not scene.own else 4, "write": 2 if not down else 3}
+    ranks |= {
+        "replay": 2 if troubled or not scene.can_inject_faults else 4,
+        "write": 2 if not down else 3,
+    }
     if screen == "ring":
         ranks |= {"replay": 6, "write": 5}
     if not troubled:
@@ -144,7 +149,7 @@ def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     if selected:
         ranks |= {"kill": ranks.get("kill", 5), "pause": 5, "isolate": 5, "node": 5}
     ranks |= {"undo": 6, **time}
-    if controls_simulation(scene) or not scene.own:
+    if controls_simulation(scene) or not scene.can_inject_faults:
         ranks |= {"freeze": 3 if controls_simulation(scene) else 5, "rewind": 6, "filter": 7}
     if screen in ("events", "rooms"):
         ranks["filter"] = 3

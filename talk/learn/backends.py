@@ -82,7 +82,7 @@ class LiveLessonBackend(LiveBackend):
         address = self._demo.http_addresses_by_node().get(name) if self._demo else None
         if address is None:
             return replace(operation, outcome="failed", detail=f"{name} is not running")
-        view = ClusterView(nodes={name: NodeView(name, window=address)})
+        view = ClusterView(nodes={name: NodeView(name, http_address=address)})
         return await HttpKeyStore().perform(operation, view)
 
     async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
@@ -97,7 +97,7 @@ class LiveLessonBackend(LiveBackend):
 
         async def query(name: NodeId) -> KeyCopy:
             if not demo.lab.is_running(name) or name not in addresses:
-                return KeyCopy(name, 0, trouble="not running")
+                return KeyCopy(name, 0, error="not running")
             return await read_replica(name, addresses[name], key)
 
         return tuple(await asyncio.gather(*map(query, demo.names())))

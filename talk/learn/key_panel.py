@@ -40,7 +40,7 @@ def _role(copy: KeyCopy, replicas: tuple[NodeId, ...]) -> tuple[str, str]:
 
 def _stored_value(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> tuple[str, str]:
     if copy.held is None:
-        return copy.trouble or "…", "bad" if copy.trouble else "faint"
+        return copy.error or "…", "bad" if copy.error else "faint"
     values = [value_text(sibling) for sibling in copy.held.siblings]
     if not values:
         return "no copy", "faint"

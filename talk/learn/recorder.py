@@ -98,7 +98,7 @@ async def record_lesson(
         acted = state.step.cue is not None and (state.showing_result or state.phase == "running")
         clip = clips.setdefault((state.shown, acted), [])
         if view.kind != "overlay" or not clip:
-            scene = Scene(cluster, now, exported=True, followed_key=key, look=selection)
+            scene = Scene(cluster, now, exported=True, followed_key=key, story_selection=selection)
             clip += frames_of(view, scene, session)
 
     state = await run_lesson(lesson, backend, reading_us=READING_US, on_tick=record)

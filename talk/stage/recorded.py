@@ -215,8 +215,8 @@ class RecordedBackend:
                 if being_written
                 else "the recording is truncated"
             )
-        elif self.recording.trouble:
-            problems.append(self.recording.trouble)
+        elif self.recording.error:
+            problems.append(self.recording.error)
         if missing_slides:
             problems.append(f"{missing_slides} of the deck's {shown} slides are missing")
         if names - set(records):

@@ -61,7 +61,9 @@ def test_current_code_gets_the_real_class_and_other_programs_get_both_orders() -
 
     stand_in, view = old("tui.scene:Scene"), ClusterView()
     assert tui.scene.Scene is Scene is not stand_in
-    assert stand_in(view, 0, None, "", True, sieve="x") == Scene(view, 0, own=True, filter="x")
+    assert stand_in(view, 0, None, "", True, sieve="x") == Scene(
+        view, 0, can_inject_faults=True, filter="x"
+    )
     with warnings.catch_warnings(action="error"):
         assert stand_in(view, 0, None, "", "app") == Scene(view, 0, application="app")
     options = old("cluster.__main__:NodeOptions")
@@ -284,7 +286,7 @@ def test_facts_are_folded_and_described_by_the_old_functions() -> None:
     assert old("tui.folding.row:reigning")(NodeView("n1"), began).rule.term == 4
     assert old("tui.judge.court.reigns:of_reigns")(began, "n1") == describe_fact(fact(began))
     assert old("tui.judge.phrases:of_itself")(lost) == describe_fact(fact(lost))
-    court = old("tui.folding.court:attend")(ClusterView().court, fact(began), {})
+    court = old("tui.folding.court:attend")(ClusterView().masters, fact(began), {})
     assert [reign.term for reign in court.reigns] == [4]
     draft = old("tui.folding.draft:Draft")(ClusterView())
     draft.miss(fact(lost), lost)

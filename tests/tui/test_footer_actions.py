@@ -22,7 +22,7 @@ from tui.view.model import ClusterView
 
 
 def demo(at: int) -> Scene:
-    return replace(scene_at(at), own=True, writable=True, selected=None)
+    return replace(scene_at(at), can_inject_faults=True, writable=True, selected=None)
 
 
 def footer(scene: Scene, width: int, screen: ScreenName = "home") -> list[str]:

@@ -69,21 +69,26 @@ def put(number: int) -> Scene:
     """Return a scene in which one of the operations is pinned."""
     seen, now = view()
     found = operations(TraceIndex(seen.trace), now)
-    return Scene(seen, now, own=True, look=StorySelection(found[number]))
+    return Scene(seen, now, can_inject_faults=True, story_selection=StorySelection(found[number]))
 
 
 def missed() -> Scene:
     """Return a scene of the write that a replica missed, with its first message selected."""
     scene = put(-1)
-    assert scene.look.story is not None
-    return replace(scene, look=StorySelection(scene.look.story, scene.look.story.arrows[0].sent))
+    assert scene.story_selection.story is not None
+    return replace(
+        scene,
+        story_selection=StorySelection(
+            scene.story_selection.story, scene.story_selection.story.arrows[0].sent
+        ),
+    )
 
 
 def death() -> Scene:
     seen, now = view()
-    return Scene(seen, now, own=True)
+    return Scene(seen, now, can_inject_faults=True)
 
 
 def looked(scene: Scene, **how: Any) -> Scene:
     """Return the scene with other fields in its selection."""
-    return replace(scene, look=replace(scene.look, **how))
+    return replace(scene, story_selection=replace(scene.story_selection, **how))

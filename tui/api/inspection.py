@@ -102,4 +102,4 @@ def _inspect_external(url: str) -> Status:
         return Status(result.view, result.at)
     if result.failure is None:
         raise RequestError(f"no response from {without_secrets(url)}", "unreachable")
-    raise RequestError(result.trouble, _KIND_OF_POLL_ERROR.get(result.failure.kind, "unreachable"))
+    raise RequestError(result.error, _KIND_OF_POLL_ERROR.get(result.failure.kind, "unreachable"))

@@ -53,7 +53,7 @@ class Recording:
     @property
     def damage(self) -> str:
         """A description of the unreadable parts found so far, or an empty string if there are none."""
-        return self._file.trouble
+        return self._file.error
 
     def facts(self) -> Iterator[Fact]:
         """Yield the facts in the order in which they were recorded."""

@@ -298,7 +298,7 @@ def _require_nodes(address: str, result: PollResult) -> None:
         return
     kinds: dict[str, CommandErrorKind] = {"refused": "connection-refused", "timeout": "hangs"}
     kind = kinds.get(result.failure.kind) if result.failure is not None else None
-    message = result.trouble or f"no node responded at {without_secrets(address)}"
+    message = result.error or f"no node responded at {without_secrets(address)}"
     raise CommandError(message, EXIT_UNREACHABLE, kind)
 
 

@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from cluster.analysis.incidents.model import StageName
+from cluster.compat.aliases import rename_keywords
 from cluster.compat.signatures import record_with_inserted_fields, stand_in
+from cluster.compat.tables import RENAMED
 from cluster.facts import OperationStarted
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ink_at, ink_index
@@ -48,9 +50,11 @@ def wear(self: Any, worn: object) -> None:
 
 
 def scene(current: type) -> Any:
-    renames = {"contest": "compare", "sieve": "filter"}
     return record_with_inserted_fields(
-        current, {"application"}, lambda value: isinstance(value, bool), renames
+        current,
+        {"application"},
+        lambda value: isinstance(value, bool),
+        RENAMED["tui.scene"]["Scene"],
     )
 
 
@@ -66,7 +70,7 @@ def key(current: Any) -> Any:
         kwargs.pop("fault", None)
         if only := kwargs.pop("only", None):
             kwargs["screens"] = (only,)
-        return current(*args, **kwargs)
+        return current(*args, **rename_keywords(kwargs, RENAMED["tui.keys"]["Key"], "Key", 3))
 
     return stand_in(current, create)
 

@@ -92,7 +92,7 @@ async def poll_once(
     the poll and the error message, which is empty on success.
     """
     result = await read_cluster(address, settle_s, on_response)
-    return result.view, result.at, result.trouble
+    return result.view, result.at, result.error
 
 
 async def poll_forever(address: str) -> AsyncGenerator[tuple[ClusterView, int, str]]:
@@ -101,4 +101,4 @@ async def poll_forever(address: str) -> AsyncGenerator[tuple[ClusterView, int, s
     """
     async with aclosing(watch_cluster(address)) as results:
         async for result in results:
-            yield result.view, result.at, result.trouble
+            yield result.view, result.at, result.error

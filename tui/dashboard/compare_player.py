@@ -152,7 +152,7 @@ def mark_started(state: CompareState) -> CompareState:
     That schedule's previous result is cleared.
     """
     results = {name: result for name, result in state.found.items() if name != state.chosen}
-    return replace(state, playing=state.chosen, found=results, trouble="")
+    return replace(state, playing=state.chosen, found=results, error="")
 
 
 def with_rows(state: CompareState, comparison: Comparison) -> CompareState:
@@ -163,4 +163,4 @@ def with_rows(state: CompareState, comparison: Comparison) -> CompareState:
 
 
 def mark_ended(state: CompareState, error: str = "") -> CompareState:
-    return replace(state, playing=None, trouble=error)
+    return replace(state, playing=None, error=error)

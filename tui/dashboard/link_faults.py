@@ -159,7 +159,7 @@ class LinkFaults:
         nodes = self._view().nodes
         results = await asyncio.gather(
             *(
-                self._send_order(str(nodes[name].window), kind, peers)
+                self._send_order(str(nodes[name].http_address), kind, peers)
                 for name, peers in orders.items()
             ),
             return_exceptions=True,

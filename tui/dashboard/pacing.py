@@ -112,8 +112,8 @@ class FramePacer:
             playback.advance(elapsed_us, self._feed.live_time())
             self._facts_since_paint = True
             state.dirty |= not playback.player.playing
-        if playback.timeline.trouble != self._timeline_error:
-            self._timeline_error = playback.timeline.trouble
+        if playback.timeline.error != self._timeline_error:
+            self._timeline_error = playback.timeline.error
             state.show_notice(self._timeline_error)
 
     def time_to_next_frame_us(self) -> int:
@@ -169,7 +169,7 @@ def only_figures_changed(painted: ClusterView, view: ClusterView) -> bool:
         (view.events is painted.events or not all(each.ended for each in view.incidents))
         and view.marks == painted.marks
         and view.disagreements is painted.disagreements
-        and view.troubles is painted.troubles
+        and view.findings is painted.findings
         and view.load_failed == painted.load_failed
         and not any(map(_is_being_detected, view.incidents))
         and (view.incidents is painted.incidents or _stage_times(view) == _stage_times(painted))

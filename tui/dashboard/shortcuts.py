@@ -59,7 +59,7 @@ class Shortcuts:
             or self.pointer.handle_action(action)
             or self._delegate_action(action)
         ):
-            BY_ACTION[action].does(self, action)
+            BY_ACTION[action].handler(self, action)
 
     def _close_term(self, action: Action) -> bool:
         """Close the glossary definition, if one is open. Return True if the shortcut `action` needs
@@ -97,7 +97,7 @@ class Shortcuts:
             return False
         self.state.selection = replace(self.state.selection, selected=node)
         self.state.show_notice(
-            f"Selected {node}. Press {key.cap} again to {action} it, or select another node."
+            f"Selected {node}. Press {key.key_label} again to {action} it, or select another node."
         )
         return True
 

@@ -70,7 +70,7 @@ def _membership_kind(payload: MemberChanged, reporter: NodeView | None) -> str:
     claim = payload.claim
     match claim.state:
         case MemberState.ALIVE:
-            old = reporter.beliefs.get(claim.name) if reporter is not None else None
+            old = reporter.opinions.get(claim.name) if reporter is not None else None
             return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
         case MemberState.SUSPECT:
             return "suspect"

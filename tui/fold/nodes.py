@@ -54,7 +54,7 @@ def restarted_row(node: NodeView, epoch: int) -> NodeView:
         profile=node.profile,
         pid=node.pid,
         gossip=node.gossip,
-        window=node.window,
+        http_address=node.http_address,
         process=node.process,
         process_since=node.process_since,
         samples=node.samples,
@@ -87,7 +87,7 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
         if claim.forgotten:
             continue
         heard[claim.name] = member.last_contact
-        old = node.beliefs.get(claim.name)
+        old = node.opinions.get(claim.name)
         if old is not None and (old.state, old.epoch) == (claim.state, claim.epoch):
             beliefs[claim.name] = replace(old, incarnation=claim.incarnation)
             continue
@@ -106,19 +106,19 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
         profile=payload.profile,
         pid=payload.pid,
         gossip=payload.gossip,
-        window=payload.http_address,
+        http_address=payload.http_address,
         started_at=payload.started_at,
-        beliefs=beliefs,
-        heard=heard,
+        opinions=beliefs,
+        last_contact=heard,
         ring=None if ringless else payload.ring,
-        ringless=ringless,
+        unpartitioned=ringless,
         keys=payload.keys,
-        filling=len(payload.receiving),
-        filling_partitions=payload.receiving,
+        receiving=len(payload.receiving),
+        receiving_partitions=payload.receiving,
         waiting_on=node.waiting_on if payload.receiving else "",
         transfers={item.partition: item for item in payload.transfers},
         drain=payload.drain,
-        stock=payload.keys_by_partition,
+        keys_by_partition=payload.keys_by_partition,
         hints=payload.hints,
         faults=payload.faults,
         faults_allowed=payload.faults_allowed,
@@ -127,14 +127,14 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
         departed=departed,
         trees=payload.trees,
         architecture=payload.architecture,
-        rule=payload.followed_master,
-        telling=payload.engine_info,
-        refused_at=fact.at if payload.disk_error else node.refused_at,
-        refusal=payload.disk_error or node.refusal,
+        followed_master=payload.followed_master,
+        engine_info=payload.engine_info,
+        disk_error_at=fact.at if payload.disk_error else node.disk_error_at,
+        disk_error=payload.disk_error or node.disk_error,
         disk_full=payload.disk_full if payload.disk_error else node.disk_full,
         new_disks=payload.new_disks,
-        unproven=payload.unproven,
-        told_from=fact.at,
+        unverified_partitions=payload.unproven,
+        snapshot_at=fact.at,
         other_secrets=payload.other_secrets,
         recent=payload.recent,
         path_problems=payload.path_problems,
@@ -163,7 +163,7 @@ def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
         hints=sum(depth.count for depth in payload.hints),
         lag_us=payload.lag_us,
         resident_bytes=payload.resident_bytes,
-        weights=family_totals(payload.bytes_by_kind),
+        bytes_by_family=family_totals(payload.bytes_by_kind),
         disk_bytes=payload.disk_bytes,
     )
     samples = node.samples
@@ -175,12 +175,12 @@ def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
         node,
         incarnation=payload.incarnation,
         keys=payload.keys,
-        filling=payload.receiving,
-        filling_partitions=node.filling_partitions if payload.receiving else (),
+        receiving=payload.receiving,
+        receiving_partitions=node.receiving_partitions if payload.receiving else (),
         waiting_on=node.waiting_on if payload.receiving else "",
         transfers=node.transfers if payload.receiving else {},
         hints=payload.hints,
-        heard={**node.heard, **payload.last_contact},
+        last_contact={**node.last_contact, **payload.last_contact},
         view_digest=payload.view,
         health=payload.health,
         samples=(*samples[first:], sample),
@@ -193,11 +193,11 @@ def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
         extras=payload.extras,
         processes=payload.processes or node.processes,
         applications=payload.applications or node.applications,
-        refused_at=fact.at if payload.disk_error else node.refused_at,
-        refusal=payload.disk_error or node.refusal,
+        disk_error_at=fact.at if payload.disk_error else node.disk_error_at,
+        disk_error=payload.disk_error or node.disk_error,
         disk_full=payload.disk_full if payload.disk_error else node.disk_full,
         new_disks=payload.new_disks,
-        unproven=payload.unproven,
+        unverified_partitions=payload.unproven,
         recent=payload.recent,
         path_problems=payload.path_problems,
         room_code=payload.room_code,
@@ -210,9 +210,9 @@ def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeVi
     if claim.name == node.name:
         return replace(node, departed=claim.state is MemberState.LEFT)
     if claim.forgotten:
-        beliefs = {name: belief for name, belief in node.beliefs.items() if name != claim.name}
-        return replace(node, beliefs=beliefs)
-    old = node.beliefs.get(claim.name, NEW_BELIEF)
+        beliefs = {name: belief for name, belief in node.opinions.items() if name != claim.name}
+        return replace(node, opinions=beliefs)
+    old = node.opinions.get(claim.name, NEW_BELIEF)
     same = (old.state, old.epoch) == (claim.state, claim.epoch)
     same_suspicion = same and old.incarnation == claim.incarnation
     new = Belief(
@@ -226,11 +226,11 @@ def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeVi
         deadline=old.deadline if same_suspicion else 0,
         confirmations=old.confirmations if same_suspicion else 0,
     )
-    return replace(node, beliefs={**node.beliefs, claim.name: new})
+    return replace(node, opinions={**node.opinions, claim.name: new})
 
 
 def suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> NodeView:
-    old = node.beliefs.get(payload.subject, NEW_BELIEF)
+    old = node.opinions.get(payload.subject, NEW_BELIEF)
     known = old.state is MemberState.SUSPECT and old.epoch == payload.subject_epoch
     new = replace(
         old,
@@ -242,40 +242,40 @@ def suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> No
         deadline=payload.deadline,
         confirmations=0,
     )
-    return replace(node, beliefs={**node.beliefs, payload.subject: new})
+    return replace(node, opinions={**node.opinions, payload.subject: new})
 
 
 def suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirmed) -> NodeView:
-    belief = node.beliefs.get(payload.subject)
+    belief = node.opinions.get(payload.subject)
     if belief is None or belief.state is not MemberState.SUSPECT:
         return node
     new = replace(belief, deadline=payload.deadline, confirmations=payload.confirmations)
-    return replace(node, beliefs={**node.beliefs, payload.subject: new})
+    return replace(node, opinions={**node.opinions, payload.subject: new})
 
 
 def ring_changed(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
     if payload.ring.undivided:
         return node
     gained = _owned(payload.ring, node.name) - _owned(node.ring, node.name)
-    waiting = {*node.filling_partitions, *gained} & _owned(payload.ring, node.name)
+    waiting = {*node.receiving_partitions, *gained} & _owned(payload.ring, node.name)
     if not payload.gained:
-        waiting &= set(node.filling_partitions)
+        waiting &= set(node.receiving_partitions)
     return replace(
         node,
         ring=payload.ring,
-        filling_partitions=tuple(sorted(waiting)),
-        filling=len(waiting),
+        receiving_partitions=tuple(sorted(waiting)),
+        receiving=len(waiting),
         transfers={p: item for p, item in node.transfers.items() if p in waiting},
     )
 
 
 def partition_filled(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:
     if not payload.remaining:
-        return replace(node, filling=0, filling_partitions=(), waiting_on="", transfers={})
+        return replace(node, receiving=0, receiving_partitions=(), waiting_on="", transfers={})
     return replace(
         node,
-        filling=payload.remaining,
-        filling_partitions=tuple(p for p in node.filling_partitions if p != payload.partition),
+        receiving=payload.remaining,
+        receiving_partitions=tuple(p for p in node.receiving_partitions if p != payload.partition),
         transfers={p: item for p, item in node.transfers.items() if p != payload.partition},
     )
 
@@ -400,12 +400,12 @@ class LastSeen:
         """Write the collected times into the node views."""
         for name, at in self._reported_at.items():
             node = self._nodes[name]
-            heard = node.heard
+            heard = node.last_contact
             if name in self._heard:
                 newer = {s: t for s, t in self._heard[name].items() if t > heard.get(s, 0)}
                 heard = {**heard, **newer} if newer else heard
-            if at > node.reported_at or heard is not node.heard:
+            if at > node.reported_at or heard is not node.last_contact:
                 reported = max(at, node.reported_at)
-                self._nodes[name] = replace(node, reported_at=reported, heard=heard)
+                self._nodes[name] = replace(node, reported_at=reported, last_contact=heard)
         self._reported_at.clear()
         self._heard.clear()

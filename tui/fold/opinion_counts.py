@@ -148,7 +148,7 @@ class OpinionCounts:
     def _add_observer(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
         """Add the current member list of a live node to the counts."""
         before = self._live.get(name)
-        if before is row.beliefs and self._epochs[name] == row.epoch:
+        if before is row.opinions and self._epochs[name] == row.epoch:
             return
         if before is None:
             changed.update(self._columns)  # A new observer affects every column.
@@ -158,8 +158,8 @@ class OpinionCounts:
         if self._epochs.get(name) != row.epoch:
             self._epochs[name] = row.epoch
             self._split = None
-        self._live[name] = row.beliefs
-        self._count_changes(name, before, row.beliefs, changed)
+        self._live[name] = row.opinions
+        self._count_changes(name, before, row.opinions, changed)
 
     def _remove_observer(self, name: NodeId, changed: set[NodeId]) -> None:
         self._count_changes(name, self._live[name], NOTHING, changed)

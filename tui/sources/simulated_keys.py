@@ -60,6 +60,6 @@ def as_copies(
     return tuple(
         KeyCopy(name, now, describe_copy(name, False, stored[name]))
         if name in stored
-        else KeyCopy(name, 0, trouble="not running")
+        else KeyCopy(name, 0, error="not running")
         for name in nodes
     )

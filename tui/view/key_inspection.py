@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Literal
 
+import msgspec
 from msgspec import Struct
 
 from cluster.values.members import NodeId
@@ -23,7 +24,7 @@ class KeyCopy(Struct, frozen=True):
     at: int
     """The time of the response in microseconds since 1970, or 0 if there was none."""
     held: CopyShown | None = None
-    trouble: str = ""
+    error: str = msgspec.field(name="trouble", default="")
 
 
 class KeyReading(Struct, frozen=True):

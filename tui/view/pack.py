@@ -40,14 +40,14 @@ class DamagedError(Exception):
 
 
 class ChunkColumns(Struct, frozen=True, array_like=True):
-    """The metadata of a chunk of events, stored column by column. Each list except `lives` has one
+    """The metadata of a chunk of events, stored column by column. Each list except `sources` has one
     entry per event.
     """
 
-    lives: list[tuple[NodeId, int]]
+    sources: list[tuple[NodeId, int]]
     """The distinct (node, epoch) pairs of the chunk's facts."""
-    who: list[int]
-    """The index of each fact's source in `lives`."""
+    source_indexes: list[int]
+    """The index of each fact's source in `sources`."""
     seq: list[int]
     """The sequence number, as a difference from the previous fact of the same source."""
     at: list[int]
@@ -67,7 +67,7 @@ class ChunkFacts(Struct, frozen=True):
     facts: list[Fact]
     seen: list[int]
     """The collector's time for each fact, in microseconds since 1970. It never decreases."""
-    strange: int = 0
+    unsupported: int = 0
     """Number of facts of kinds that this version doesn't support."""
 
 
@@ -134,17 +134,18 @@ def unpack(blob: bytes) -> ChunkFacts:
 def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: int) -> ChunkFacts:
     count = len(payloads)
     sizes = {
-        len(column) for column in (columns.who, columns.seq, columns.at, columns.hlc, columns.seen)
+        len(column)
+        for column in (columns.source_indexes, columns.seq, columns.at, columns.hlc, columns.seen)
     }
     if sizes != {count}:
         raise ValueError("the columns have different lengths")
-    latest = [0] * len(columns.lives)
+    latest = [0] * len(columns.sources)
     numbers: list[int] = []
-    for source_index, step in zip(columns.who, columns.seq, strict=True):
+    for source_index, step in zip(columns.source_indexes, columns.seq, strict=True):
         number = latest[source_index] = latest[source_index] + step
         numbers.append(number)
-    nodes = [columns.lives[source_index][0] for source_index in columns.who]
-    epochs = [columns.lives[source_index][1] for source_index in columns.who]
+    nodes = [columns.sources[source_index][0] for source_index in columns.source_indexes]
+    epochs = [columns.sources[source_index][1] for source_index in columns.source_indexes]
     clocks = list(accumulate(columns.at))
     hybrid = map(add, clocks, columns.hlc)
     no_causes: tuple[FactId, ...] = ()

@@ -48,7 +48,7 @@ class RoomInstance(Struct, frozen=True):
     """Size of the room's state, as last reported."""
     to: NodeId = NOBODY
     """The destination of a handoff."""
-    outrun: int = 0
+    superseded_at: int = msgspec.field(name="outrun", default=0)
     """The time at which a higher token superseded or fenced this instance, or 0."""
 
 
@@ -92,7 +92,7 @@ class RoomMove(Struct, frozen=True):
     bytes: int = 0
     lost_us: int = -1
     """The room's downtime, or -1 if it hasn't been reported."""
-    stayed: bool = False
+    abandoned: bool = msgspec.field(name="stayed", default=False)
     """Whether the move was abandoned, so that the room stayed on its source node."""
 
 

@@ -71,7 +71,7 @@ _VIEW_BUTTONS: Final = (
 """Touch buttons for all viewers, as (label, terminal input). The last one opens a phone's keyboard.
 """
 _CONTROL_BUTTONS: Final = tuple(
-    (action, BY_ACTION[action].cap)
+    (action, BY_ACTION[action].key_label)
     for action in ("kill", "start", "pause", "isolate", "add", "undo", "write")
 )
 STYLES: Final = f"{CSP_SELF} 'unsafe-inline'"

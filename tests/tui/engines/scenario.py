@@ -35,7 +35,7 @@ def reschedule(
 
 def diagnoses_of(view: ClusterView) -> list[str]:
     """Return the adapter's findings as `CODE/SUBCODE`."""
-    return [f"{finding.code}/{finding.subcode}" for finding in view.troubles]
+    return [f"{finding.code}/{finding.subcode}" for finding in view.findings]
 
 
 class Observation(NamedTuple):
@@ -51,7 +51,7 @@ class Observation(NamedTuple):
     @property
     def finding(self) -> Finding:
         """The adapter's most important finding."""
-        return self.view.troubles[0]
+        return self.view.findings[0]
 
     @property
     def diagnoses(self) -> list[str]:

@@ -148,7 +148,7 @@ def test_failed_handoff_leaves_the_room_on_its_node() -> None:
         (N1, RoomMoveFailed("room-7", Token(1, N1, 7), N2, "n2 is leaving")),
     )
     assert where(view) == {N1: "serving"}
-    assert view.rooms.latest_moves["room-7"].stayed
+    assert view.rooms.latest_moves["room-7"].abandoned
 
 
 def test_a_crashed_room_has_no_process_until_it_starts_again() -> None:
@@ -175,7 +175,7 @@ def test_two_nodes_that_serve_one_name_are_both_shown() -> None:
     assert where(view) == {N1: "serving", N2: "serving"}
     assert "room-7" in view.rooms.irregular
     old = view.rooms.by_name["room-7"].instances[0]
-    assert old.outrun
+    assert old.superseded_at
 
 
 def test_fenced_process_does_not_serve_until_it_wins() -> None:
@@ -183,7 +183,7 @@ def test_fenced_process_does_not_serve_until_it_wins() -> None:
     win = (N1, NameWon("room-7", Token(3, N1, 7), Token(2, N2, 7)))
     fenced = told(started(N1, 1), fence)
     assert where(fenced) == {N1: "starting"}
-    assert fenced.rooms.by_name["room-7"].instances[0].outrun
+    assert fenced.rooms.by_name["room-7"].instances[0].superseded_at
     assert where(told(started(N1, 1), fence, win)) == {N1: "serving"}
 
 

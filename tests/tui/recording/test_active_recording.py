@@ -59,7 +59,7 @@ def test_partial_record_in_an_active_recording_is_not_damage(path: Path) -> None
         path.write_bytes(whole)
     path.write_bytes(path.read_bytes()[:-90])
     with Recording(path) as timeline:
-        assert replay_greeting(timeline) == timeline.trouble != "", (
+        assert replay_greeting(timeline) == timeline.error != "", (
             "nobody writes the rest of this one"
         )
 

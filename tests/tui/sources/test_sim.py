@@ -85,7 +85,7 @@ async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
         assert source.rewinding_to
         back = app.scene(source.now)
         assert back.simulated is not None
-        assert back.simulated.back == 0, "nothing is played again yet"
+        assert back.simulated.rewind_progress == 0, "nothing is played again yet"
         shown_by = {key.action for key in KEYS if offered(key, back)}
         assert not shown_by & {key.action for key in KEYS if key.fault or key.present}
         for action in (key.action for key in KEYS if key.present):

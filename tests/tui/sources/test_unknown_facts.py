@@ -96,7 +96,7 @@ def test_unknown_kind_keeps_its_position_in_a_recording() -> None:
     strange = fact(cast("Payload", MoonPhase(4)))
     span = unpack(pack([strange, fact(NodeStopped("y"))], [QUIET, QUIET]))
     assert [each.payload for each in span.facts] == [KindUnknown("moon.phase"), NodeStopped("y")]
-    assert span.strange == 1
+    assert span.unsupported == 1
 
 
 def test_single_unknown_fact_decodes_like_a_batch() -> None:

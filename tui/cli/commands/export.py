@@ -167,7 +167,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     say(f"{file}: {shown}{duration_text}, {size(file.stat().st_size)}")
     if notes := omission_notes(recording, options):
         say(notes[0])
-    if problem := recording.trouble or TRUNCATED_MESSAGE * (
+    if problem := recording.error or TRUNCATED_MESSAGE * (
         recording.cut_off and not recording.being_written
     ):
         name = shlex.quote(str(args.file))

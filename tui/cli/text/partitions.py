@@ -52,7 +52,7 @@ def plan_for(
         )
     keys: dict[int, int] = {}
     for node in view.nodes.values():
-        for partition, count in enumerate(node.stock):
+        for partition, count in enumerate(node.keys_by_partition):
             if node.name in ring.owners[partition]:
                 keys[partition] = max(keys.get(partition, 0), count)
     return plan(ring, joins, drains, replicas, SLACK, keys)
@@ -189,15 +189,15 @@ def transfers(view: ClusterView, now: int) -> list[dict[str, Any]]:
     return [
         {
             "node": node.name,
-            "filling": node.filling,
-            "partitions": list(node.filling_partitions),
+            "filling": node.receiving,
+            "partitions": list(node.receiving_partitions),
             "waiting_on": node.waiting_on,
             "hints": {depth.target: depth.count for depth in node.hints},
             "transfers": [_row(node.transfers[p]) for p in sorted(node.transfers)],
             "drain": _drain(node.drain),
         }
         for node in view.nodes.values()
-        if node.filling or node.hints or node.transfers or node.drain
+        if node.receiving or node.hints or node.transfers or node.drain
     ]
 
 

@@ -234,8 +234,8 @@ def _paint_roles(
 
 def _paint_invitation(frame: Frame, scene: Scene, box: Box) -> None:
     state = scene.compare
-    if state.trouble:
-        frame.text(box.x, box.y, fit(state.trouble, box.width), "bad")
+    if state.error:
+        frame.text(box.x, box.y, fit(state.error, box.width), "bad")
     elif state.playing is not None:
         frame.text(box.x, box.y, fit(f"Running {state.playing}…", box.width), "warn")
     elif scene.takes_keys:
@@ -260,8 +260,8 @@ def _paint_availability(
     if state.playing == comparison.schedule:
         bar = glyphs.bar * 2 * state.rows_done + glyphs.ghost * 2 * (_COUNT - state.rows_done)
         status, role = (f"{bar} {state.rows_done} of {_COUNT} done",), "warn"
-    elif state.trouble:
-        status, role = (fit(state.trouble, max(1, box.width - 24)),), "bad"
+    elif state.error:
+        status, role = (fit(state.error, max(1, box.width - 24)),), "bad"
     legend: list[StyledText] = [
         [(glyphs.spark[6], "band"), (" all succeeded", "muted")],
         [(glyphs.spark[3], "warn"), (" some failed", "muted")],

@@ -126,7 +126,7 @@ def keys_now(scene: Scene) -> str:
 
 def last_heard_now(scene: Scene) -> str:
     last = {
-        name: max((node.heard.get(name, 0) for node in live_nodes(scene)), default=0)
+        name: max((node.last_contact.get(name, 0) for node in live_nodes(scene)), default=0)
         for name in scene.view.nodes
     }
     known = {name: at for name, at in last.items() if at}
@@ -235,7 +235,7 @@ def suspicions_now(scene: Scene) -> str:
     due = [
         (belief.deadline, name)
         for node in live_nodes(scene)
-        for name, belief in node.beliefs.items()
+        for name, belief in node.opinions.items()
         if belief.deadline > scene.now and belief.state.word == "suspect"
     ]
     if not due:

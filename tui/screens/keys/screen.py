@@ -216,7 +216,7 @@ def _paint_table(
             continue
         _line(frame, box, row, *_VERSIONS[relation(copy, inspection.copies)], version_x)
         if copy.held is None:
-            _line(frame, box, row, copy.trouble or "not queried yet", "faint", vector_x)
+            _line(frame, box, row, copy.error or "not queried yet", "faint", vector_x)
             continue
         context = shorten(format_context(copy.held.context), value_x - vector_x - 1)
         _line(frame, box, row, context, "", vector_x)

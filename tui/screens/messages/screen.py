@@ -46,16 +46,21 @@ from tui.view.format import StatusLine, counted, listed
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     box = body_box(width, height)
-    scene = replace(scene, look=keep_stories(scene.look, scene.view, scene.now, scene.followed_key))
-    story = displayed_story(scene.view, scene.now, scene.look)
+    scene = replace(
+        scene,
+        story_selection=keep_stories(
+            scene.story_selection, scene.view, scene.now, scene.followed_key
+        ),
+    )
+    story = displayed_story(scene.view, scene.now, scene.story_selection)
     if scene.view.observed.links:
         story = None
         paint_cluster_panel(frame, scene, paint_traffic_screen(frame, scene, box))
-    elif story is None and scene.look.only is not None:
-        _paint_no_match(frame, scene, box, scene.look.only)
+    elif story is None and scene.story_selection.only is not None:
+        _paint_no_match(frame, scene, box, scene.story_selection.only)
     elif story is None:
         paint_traffic_panel(frame, scene, box)
-    elif scene.look.true_scale:
+    elif scene.story_selection.true_scale:
         _paint_true_scale(frame, scene, story, box)
     else:
         paint_sequence_screen(frame, scene, story, box)
@@ -89,7 +94,7 @@ def _paint_true_scale(frame: Frame, scene: Scene, story: Story, box: Box) -> Non
     if content.height < 2 or content.width < 20:
         return
     picture = lay_out_story(scene, story, (0, 0), (content.width, content.height))
-    nearby = concurrent_gossip(traces, story, scene.now) if scene.look.gossip else []
+    nearby = concurrent_gossip(traces, story, scene.now) if scene.story_selection.gossip else []
     gossip = [item for item in nearby if drawable(picture, item)]
     lanes = Frame(content.width, content.height)
     paint_lanes(lanes, scene, story, picture, gossip)
@@ -118,8 +123,8 @@ def _notes(scene: Scene, story: Story, picture: StoryLayout) -> list[str]:
     are not shown.
     """
     notes = [f"started at {clock(scene, story.began)}"]
-    if scene.look.only is not None:
-        notes.append(f"only {scene.look.only.written}")
+    if scene.story_selection.only is not None:
+        notes.append(f"only {scene.story_selection.only.written}")
     if picture.folded:
         notes.append(f"no room for {listed(picture.folded)}")
     participants = story.lanes
@@ -145,7 +150,7 @@ LabelledLine = tuple[str, str, str]
 def _detail_rows(scene: Scene, story: Story, width: int) -> int:
     """Return the number of rows that the Details panel needs."""
     wide = width >= 100
-    chosen = 3 if story.step(scene.look.step) is not None else 1 if wide else 0
+    chosen = 3 if story.step(scene.story_selection.step) is not None else 1 if wide else 0
     return chosen + (2 if wide else 1)
 
 
@@ -153,7 +158,7 @@ def _detail_lines(
     scene: Scene, story: Story, traces: TraceIndex, gossip: list[SideMessage], width: int
 ) -> list[LabelledLine]:
     """Return the lines of the Details panel."""
-    step = story.step(scene.look.step)
+    step = story.step(scene.story_selection.step)
     lines: list[LabelledLine] = []
     if step is not None:
         lines.append(
@@ -167,7 +172,7 @@ def _detail_lines(
         message_counts_text(story),
         hidden_messages_text(traces, story, {item.sent.id for item in gossip}),
     )
-    if scene.look.gossip:
+    if scene.story_selection.gossip:
         drawn += f"   dimmed: gossip {len(gossip)}"
     more = f"   and {counted(story.more, 'later step')}" if story.more else ""
     if width >= 100:
@@ -176,7 +181,7 @@ def _detail_lines(
             ("not drawn", f"{rest or 'none'} (other messages traced in this period)", "muted")
         )
     else:
-        more += f" and gossip {len(gossip)}" if scene.look.gossip else ""
+        more += f" and gossip {len(gossip)}" if scene.story_selection.gossip else ""
         lines.append(("in view", f"{counted(len(story.arrows), 'message')}{more}"
                                  f"   not drawn: {rest or 'none'}", "muted"))  # fmt: skip
     return lines

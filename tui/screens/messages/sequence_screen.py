@@ -37,10 +37,12 @@ PICTURE_MIN_SIZE: Final = (170, 38)
 
 def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
     diagram = sequence_of(story, scene.view)
-    selected = selected_row(diagram, scene.look)
+    selected = selected_row(diagram, scene.story_selection)
     box, below = box.split_bottom(4 if box.height >= 20 else 3)
-    entries = story_entries(TraceIndex(scene.view.trace), scene.look.kept, scene.now, story)
-    current = entry_id(story, scene.look.kept)
+    entries = story_entries(
+        TraceIndex(scene.view.trace), scene.story_selection.kept, scene.now, story
+    )
+    current = entry_id(story, scene.story_selection.kept)
     has_list = box.width >= LIST_MIN_WIDTH and scene.takes_keys
     has_picture = box.width >= PICTURE_MIN_SIZE[0] and box.height >= PICTURE_MIN_SIZE[1]
     if has_list:
@@ -48,8 +50,10 @@ def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) ->
         _paint_list(frame, scene, left, entries, current)
     if has_picture:
         box, right = box.split_left(box.width * 3 // 5)
-        look = replace(scene.look, pictured=story)
-        pictured = replace(scene, look=look, followed_key=story.key or scene.followed_key)
+        look = replace(scene.story_selection, pictured=story)
+        pictured = replace(
+            scene, story_selection=look, followed_key=story.key or scene.followed_key
+        )
         paint_ring_panel(frame, pictured, right)
     ids = [entry.id for entry in entries]
     position = ""
@@ -118,13 +122,17 @@ def _paint_sequence(
     notes = [f"started at {clock(scene, story.began)}"]
     if omitted:
         notes.append(f"{counted(omitted, 'step')} not in view")
-    if scene.look.only is not None:
-        notes.append(f"only {scene.look.only.written}")
+    if scene.story_selection.only is not None:
+        notes.append(f"only {scene.story_selection.only.written}")
     if idle := idle_nodes(scene.view, diagram, lanes):
         notes.append(f"{counted(idle, 'other node')} took no part")
     legend: list[StyledText] = [[(note, "muted")] for note in notes]
     statuses = [f"{position}, {status}", status] if position else [status]
-    name = f"{story.about} across the split" if in_split(story, scene.look.kept) else title(story)
+    name = (
+        f"{story.about} across the split"
+        if in_split(story, scene.story_selection.kept)
+        else title(story)
+    )
     subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)
 

@@ -94,7 +94,7 @@ def lay_out_story(
     """Lay out the node lanes and the time axis of a trace. `origin` is (x, y) and `size` is (width,
     height), in cells.
     """
-    if scene.look.turned:
+    if scene.story_selection.turned:
         return _lay_out_rotated(scene, story, origin, size)
     (x, y), (width, height) = origin, size
     rows = max(1, height - 1)
@@ -103,7 +103,7 @@ def lay_out_story(
     gap = max(1, min(SPREAD, (rows - 1) // (len(drawn) - 1))) if len(drawn) > 1 else 1
     wide = width >= 100
     end = max(x + 12, x + width - (20 if wide else 12))
-    first, after = visible_step_range(story, scene.look)
+    first, after = visible_step_range(story, scene.story_selection)
     steps = story.steps[first:after]
     times = [moment(step) for step in steps]
     axis = cut_time_axis(times, x + 8, end, 12 if wide else 8, 14 if wide else 9)
@@ -125,9 +125,9 @@ def _lay_out_rotated(
     room = max(1, width - TIMES - 2)
     drawn = _busiest(story, participants, max(1, room // LANE_LEAST))
     gap = min(LANE_MOST, room // len(drawn))
-    first, after = visible_step_range(story, scene.look)
+    first, after = visible_step_range(story, scene.story_selection)
     while after - first > 1 and len(_picture_moments(story, first, after)) > rows:
-        first, after = visible_step_range(story, scene.look, after - first - 1)
+        first, after = visible_step_range(story, scene.story_selection, after - first - 1)
     times = _picture_moments(story, first, after)
     item = max(1, min(3, (rows - 1) // max(1, len(times) - 1)))
     axis = StepAxis(times, y + 1, item)
@@ -174,7 +174,7 @@ def paint_lanes(
     """Draw the diagram of a trace, with one line per node and the messages between the nodes. Steps
     that are unrelated to the selected step are dimmed.
     """
-    chosen = scene.look.step
+    chosen = scene.story_selection.step
     highlighted = story.path(chosen) if chosen is not None and story.step(chosen) else None
     for name in layout.rows:
         spoke = any(step.fact.node == name for step in story.steps)
@@ -480,7 +480,7 @@ def _marks(
     """Draw a symbol for each step, with a label where one fits. If steps share a cell, only the
     most important step is drawn.
     """
-    chosen = scene.look.step
+    chosen = scene.story_selection.step
     cells: dict[tuple[int, int], list[StoryStep]] = {}
     for step in layout.steps:
         across = layout.rows.get(step.fact.node)

@@ -82,7 +82,7 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
     alarms = assess(scene.view, scene.now).alarms
     if scene.view.observed.links:
         return panels + _arrange_links(scene, rest, roomy=roomy, has_alarms=bool(alarms))
-    has_advice = not scene.own and any(alarm.next_step for alarm in alarms)
+    has_advice = not scene.can_inject_faults and any(alarm.next_step for alarm in alarms)
     shows_messages = reports(scene.view, "messages") and not has_advice
     paint_second = paint_messages_panel if shows_messages else paint_diagnosis_panel
     if not roomy:

@@ -101,7 +101,7 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     """
     summary, location = summarise(scene), key_location(scene)
     entries, arrows = legend(scene, summary, location), _arrows(scene)
-    story = scene.look.pictured or playing_rows(scene)[0]
+    story = scene.story_selection.pictured or playing_rows(scene)[0]
     if (
         location is not None
         and story is not None
@@ -482,7 +482,7 @@ def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
     nodes, membership = scene.view.nodes, state.membership
     side_of = {name: index for index, side in enumerate(membership.network_groups) for name in side}
     if has_masters(scene):
-        pairs = [(name, nodes[name].rule.master) for name in membership.observers]
+        pairs = [(name, nodes[name].followed_master.master) for name in membership.observers]
         pairs = [pair for pair in pairs if state.conditions.get(pair[1], "down") != "down"]
     elif state.has_ring:
         return ()
@@ -494,7 +494,7 @@ def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
             """
             if not is_live(nodes[observer], scene.now):
                 return None
-            belief = nodes[observer].beliefs.get(subject)
+            belief = nodes[observer].opinions.get(subject)
             return belief is not None and belief.state is MemberState.ALIVE
 
         names = [name for name in state.states if name in nodes]

@@ -24,7 +24,7 @@ _ROWS: Final[Memo[list[EventRow]]] = Memo(8)
 
 def is_own(scene: Scene) -> bool:
     """Return whether the viewer is the one who injects faults."""
-    return scene.own and scene.takes_keys
+    return scene.can_inject_faults and scene.takes_keys
 
 
 def merged_rows(scene: Scene) -> list[EventRow]:

@@ -27,7 +27,9 @@ class ShownArrow(NamedTuple):
 
 def kept_stories(scene: Scene) -> KeptStories:
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
-    return refresh_stories(scene.look.kept, scene.view, scene.now, scene.followed_key, speed)
+    return refresh_stories(
+        scene.story_selection.kept, scene.view, scene.now, scene.followed_key, speed
+    )
 
 
 def followed_key(scene: Scene) -> str:
@@ -38,7 +40,7 @@ def followed_key(scene: Scene) -> str:
     """
     if scene.followed_key:
         return scene.followed_key
-    story = scene.look.pictured or kept_stories(scene).playing
+    story = scene.story_selection.pictured or kept_stories(scene).playing
     return story.key if story is not None else ""
 
 
@@ -59,10 +61,10 @@ def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
     The arrows are the requests that the replay of a trace has shown so far, with at most one per
     pair of nodes. If a step is selected on the Messages tab, only that step is returned.
     """
-    if (story := scene.look.pictured) is not None:
+    if (story := scene.story_selection.pictured) is not None:
         rows = sequence_of(story, scene.view).rows
-        if scene.look.step is not None:
-            selected = (row for row in rows if row.fact.id == scene.look.step)
+        if scene.story_selection.step is not None:
+            selected = (row for row in rows if row.fact.id == scene.story_selection.step)
             return tuple(_arrow(row) for row in selected if _joins_nodes(row))
         played = len(rows)
     else:

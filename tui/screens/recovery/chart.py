@@ -144,7 +144,7 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     side = next((side for side in membership.sides if subject in side), ())
     same_side = [name for name in side if name != subject]
     others = [name for name in membership.observers if name not in side]
-    beliefs = [scene.view.nodes[name].beliefs.get(subject) for name in others]
+    beliefs = [scene.view.nodes[name].opinions.get(subject) for name in others]
     if not same_side or not all(b is not None and DEAD <= b.state <= REMOVED for b in beliefs):
         return ""
     verb = "is" if len(same_side) == 1 else "are"
@@ -552,7 +552,7 @@ def _split_costs(
         return float(incident.began <= sample.at and (not healed or sample.at < healed))
 
     def masters(sample: ClusterSample) -> float:
-        reigns = scene.view.court.terms
+        reigns = scene.view.masters.terms
         return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
 
     if 2 * cut_off < replicas:

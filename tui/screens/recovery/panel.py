@@ -105,7 +105,7 @@ def paint_incident_panel(
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
-        needs_action = any(t.alarm and t.next_step for t in scene.view.troubles)
+        needs_action = any(t.alarm and t.next_step for t in scene.view.findings)
         strip, rest = inner.split_top(strip_rows)
         _paint_strip(frame, scene, strip, incident, stages, due, recovery)
         if running and running[0].detail and not due and not needs_action:
@@ -436,7 +436,7 @@ def _paint_next_step(
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
         if name := _undetected(scene):
-            state = f"{name} {'was killed' if scene.own else 'has stopped'}, and no node has noticed yet."
+            state = f"{name} {'was killed' if scene.can_inject_faults else 'has stopped'}, and no node has noticed yet."
         offers = _offers(scene)
         variants = [*(f"{state} {offer}" for offer in offers[:2]), *offers, state]
     _paint_with_keys(frame, box, first_fitting(variants, box.width))

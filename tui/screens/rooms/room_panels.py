@@ -74,7 +74,7 @@ def _state(
         return f"{glyphs.silent} node down", "bad"
     if duplicate and instance.state == "serving":
         return "2 duplicate", "bad"
-    if instance.outrun:
+    if instance.superseded_at:
         return f"{glyphs.left} superseded", "warn"
     if instance.state == "serving":
         return f"{glyphs.alive} running", "good"
@@ -174,7 +174,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
             (f" to {place.to}" if place.state == "moving" else "", "accent"),
             (f" {duration(now - place.since)}" if place.since else "", "muted"),
             (f"  token {place.token.number}", ""),
-            (" (outdated)" if place.outrun else "", "warn"),
+            (" (outdated)" if place.superseded_at else "", "warn"),
             (f"  {size(place.bytes)}" if place.bytes else "", "muted"),
         ]
         for place in room.instances

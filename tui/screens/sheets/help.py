@@ -93,8 +93,8 @@ def _is_listed(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and screen in key.screens
         and key.action not in TAB_DIGITS
         and (controls_simulation(scene) or not key.simulated)
-        and (key.remote or not scene.guest)
-        and (scene.own or not key.fault)
+        and (key.remote or not scene.is_browser_viewer)
+        and (scene.can_inject_faults or not key.fault)
         and not (scene.foreign and key.process)
         and (key.action not in ("applications", "write", "next_ring") or key.when(scene))
     )
@@ -140,7 +140,7 @@ def _lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
 
 def _commands(scene: Scene, width: int) -> list[StyledText]:
     column = min(COMMAND, width // 3)
-    available = [command for command in COMMANDS if scene.own or not command.fault]
+    available = [command for command in COMMANDS if scene.can_inject_faults or not command.fault]
     opens_tab = [
         each for each in available if each.action in TAB_DIGITS and each.takes == "nothing"
     ]

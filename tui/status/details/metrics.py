@@ -372,7 +372,7 @@ def traffic_unit(view: ClusterView) -> TrafficUnit:
     """Return the unit of the traffic plot: "bytes" if nodes report sizes by message kind, and
     otherwise "messages".
     """
-    weights = any(n.samples and n.samples[-1].weights for n in view.nodes.values())
+    weights = any(n.samples and n.samples[-1].bytes_by_family for n in view.nodes.values())
     return "bytes" if weights else "messages"
 
 
@@ -401,7 +401,7 @@ _NO_TRAFFIC: Final = (0,) * len(FAMILIES)
 
 
 def _mean_byte_rates(slot: Sequence[Sample]) -> Sequence[float]:
-    return _mean([[per_second(s, sums) for sums in s.weights or _NO_TRAFFIC] for s in slot])
+    return _mean([[per_second(s, sums) for sums in s.bytes_by_family or _NO_TRAFFIC] for s in slot])
 
 
 def _mean_message_rates(slot: Sequence[Sample]) -> Sequence[float]:

@@ -82,7 +82,7 @@ def moving_now(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[
     """
     routes: dict[tuple[NodeId, NodeId], list[RoomMove]] = {}
     for move in view.rooms.latest_moves.values():
-        started = move.began <= now and not move.stayed
+        started = move.began <= now and not move.abandoned
         if started and (not move.ended or now - move.ended < LINGER_US):
             routes.setdefault((move.source, move.to), []).append(move)
     return routes
@@ -93,7 +93,7 @@ def _recent_arrivals(view: ClusterView, now: int) -> dict[str, RoomMove]:
     return {
         move.room: move
         for move in view.rooms.latest_moves.values()
-        if move.ended and not move.stayed and 0 <= now - move.ended < LINGER_US
+        if move.ended and not move.abandoned and 0 <= now - move.ended < LINGER_US
     }
 
 

@@ -42,7 +42,7 @@ class SuccessRate(NamedTuple):
 
 def low_success_rate(view: ClusterView, now: int) -> SuccessRate | None:
     """Return the workload's success rate if it has been persistently too low, or else None."""
-    tallies = view.court.tallies
+    tallies = view.masters.operation_counts
     if not tallies or now - tallies[-1].at > STALE_US:
         return None
     until = tallies[-1].at
@@ -67,7 +67,7 @@ def current_share(view: ClusterView) -> SuccessRate | None:
     """Return the success rate of the workload's operations in the last second, or None if no
     operation finished.
     """
-    tallies = view.court.tallies
+    tallies = view.masters.operation_counts
     current = [tally for tally in tallies if tally.at > tallies[-1].at - CURRENT_US]
     share = SuccessRate(sum(t.tried for t in current), sum(t.succeeded for t in current))
     return share if share.tried else None
@@ -94,7 +94,7 @@ def add_refusals(
             else (tone, [*failed, *line])
         )
     names = [node.name for node in refusing]
-    cause = disk_cause(refusing[0].refusal, is_full=refusing[0].disk_full)
+    cause = disk_cause(refusing[0].disk_error, is_full=refusing[0].disk_full)
     cause = cause if len(cause) <= REASON_MAX else ""
     if low_success or too_few_disks(view, now, names):
         disks = disks_refuse(names)

@@ -53,7 +53,7 @@ def silent_clause(
 def _external_silent_clause(
     view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
-    unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
+    unreachable = [t for t in view.findings if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
         text = _describe_reported_members(membership, silent)  # The adapter's notice follows.
         return "good", statement("node-silent", text, subcode="booting", nodes=silent)
@@ -83,7 +83,7 @@ def _external_silent_clause(
         return "warn", statement(
             "node-silent", f"{text}; {rest}", text, subcode=subcode, nodes=refusing
         )
-    lives = view.casebook.lives
+    lives = view.incident_log.lives
     lost = [name for name in silent if not lives.node(name).reachable]
     if lost and all(view.nodes[name].poll_failure == "auth" for name in lost):
         text = f"{with_verb(lost, 'rejects', 'reject')} the credentials"
@@ -140,10 +140,10 @@ def lone_node_clause(view: ClusterView, name: NodeId) -> Finding:
 
     A node of an external system is described as disconnected unless it is a master.
     """
-    if engine_info(view) is None or view.nodes[name].rule.leads:
+    if engine_info(view) is None or view.nodes[name].followed_master.leads:
         return statement("lone-node", f"{name} is the only node", nodes=[name])
     text = f"{name} is not connected to any node"
-    if any(finding.code == "was-connected" for finding in view.troubles):
+    if any(finding.code == "was-connected" for finding in view.findings):
         return statement("lone-node", text, subcode="was-connected", nodes=[name])
     return statement(
         "lone-node",

@@ -171,7 +171,7 @@ def upkeep_text(upkeep: Upkeep) -> str:
             return f"{nodes} deleted {keys} of partitions that moved".lstrip()
         case "refused":
             # The advice in the reason applies to one node's disk only.
-            reason = upkeep.why if alone else disk_cause(upkeep.why)
+            reason = upkeep.reason if alone else disk_cause(upkeep.reason)
             return f"{nodes} failed to store {counted(upkeep.amount, 'write')}: {reason}".lstrip()
 
 

@@ -65,7 +65,7 @@ async def seen(source: ForeignSource, *names: NodeId) -> ClusterView:
     view, deadline = ClusterView(), monotonic() + 60
     while not set(names) <= set(view.nodes):
         view = fold(view, await source.look())
-        assert monotonic() < deadline, (source.trouble, list(view.nodes))
+        assert monotonic() < deadline, (source.error, list(view.nodes))
     return view
 
 
@@ -99,7 +99,7 @@ class Watch:
     def state_of(self, observer: NodeId, subject: NodeId) -> MemberState | None:
         """Return the state of one node according to another."""
         node = self.view.nodes.get(observer)
-        belief = node.beliefs.get(subject) if node is not None else None
+        belief = node.opinions.get(subject) if node is not None else None
         return belief.state if belief is not None else None
 
     def incident(self, subject: NodeId) -> Incident | None:
@@ -117,7 +117,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
         watch.source.start()
         try:
             await watch.until("three that agree", lambda: watch.agree(3))
-            assert all(node.ringless for node in watch.view.nodes.values())
+            assert all(node.unpartitioned for node in watch.view.nodes.values())
             nodes[2].process.kill()
             await watch.until(
                 "n3 dead for both",
@@ -221,11 +221,11 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             late = ForeignSource(some.address(N1, N3))
             view = await seen(late, N1, N2, N3)
             await late.close()
-            assert {n: b.state for n, b in view.nodes[N3].beliefs.items()} in (
+            assert {n: b.state for n, b in view.nodes[N3].opinions.items()} in (
                 {N1: DEAD, N2: DEAD},
                 {},  # n3 has already forgotten its former peers, so it reports no states.
             )
-            assert view.nodes[N1].beliefs[N2].state is ALIVE
+            assert view.nodes[N1].opinions[N2].state is ALIVE
             await nodes[2].evaluate(f"net_kernel:connect_node('{N1}')")
             await nodes[2].evaluate(f"net_kernel:connect_node('{N2}')")
             await watch.until("three that agree again", lambda: watch.agree(3))
@@ -240,7 +240,7 @@ async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> N
         source = ForeignSource(some.address(N1, N2, N3))
         view = await seen(source, N1, N2, N3)
         assert set(view.nodes) == {N1, N2, N3}
-        assert all(not node.beliefs for node in view.nodes.values()), "they know of nobody"
+        assert all(not node.opinions for node in view.nodes.values()), "they know of nobody"
         assert [code for code, _ in reasons(view, now())] == ["unconnected"]
         for node in nodes:
             assert await node.evaluate("nodes()") == "[]"
@@ -312,13 +312,13 @@ async def test_short_names_work_and_a_different_cookie_is_an_auth_failure(tmp_pa
         assert set(view.nodes) == {NodeId("s1@localhost")}
         assert re.match(r"Erlang/OTP \d\d \(\w+ \d", view.nodes[NodeId("s1@localhost")].profile)
         assert abs(view.nodes[NodeId("s1@localhost")].started_at - now()) < 600_000_000
-        assert source.trouble == "", "one of the two can be read"
+        assert source.error == "", "one of the two can be read"
         await source.close()
         wrong = ForeignSource(some.address(other.name))
         assert await wrong.look() == []
         assert wrong.failure is not None
         assert wrong.failure.kind == "auth"
-        assert some.cookie not in wrong.trouble
+        assert some.cookie not in wrong.error
         await wrong.close()
 
 
@@ -420,7 +420,7 @@ async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reporte
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert reason.word == "data-diverges"
-        assert view.troubles[0].subcode.startswith("mnesia-split")
+        assert view.findings[0].subcode.startswith("mnesia-split")
         await nodes[2].evaluate("application:stop(mnesia)")
         await nodes[2].evaluate(f"erlang:disconnect_node('{N1}')")
         view, at, _ = await poll_once(some.address(N1))

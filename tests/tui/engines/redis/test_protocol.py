@@ -235,7 +235,7 @@ async def test_error_reply_is_stripped_of_control_characters() -> None:
         server.raw = b"-ERR \x1b]0;pwned\x07\x1b[2JBOO\r\n"
         source = ForeignSource(f"redis://127.0.0.1:{server.port}")
         assert await source.look() == []
-        said = source.trouble
+        said = source.error
         await source.close()
     assert "BOO" in said
     assert said.isprintable()
@@ -254,7 +254,7 @@ async def test_dead_seed_and_unreachable_member_do_not_block_other_nodes() -> No
         view = fold(ClusterView(), await source.look())
         view = fold(view, await source.look())
         await source.close()
-        assert source.trouble == ""
+        assert source.error == ""
         assert set(view.nodes) == {f"r{server.port}", f"r{gone}"}
         assert view.nodes[NodeId(f"r{server.port}")].connected
         assert not view.nodes[NodeId(f"r{gone}")].connected
@@ -299,7 +299,7 @@ async def test_replica_is_an_owner_once_its_link_has_been_up_since_it_started() 
             nonlocal view
             server.info = REPLICA.format(*said)
             view = fold(view, await source.look())
-            return view.nodes[name].filling
+            return view.nodes[name].receiving
 
         assert await filling("1", "down", 1) == 256
         assert view.nodes[name].extras[0][1] == f"r{gone}"
@@ -326,7 +326,7 @@ async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll()
             source = ForeignSource(f"redis://127.0.0.1:{server.port}")
             view = fold(ClusterView(), await source.look())
             await source.close()
-            assert view.nodes[NodeId(f"r{server.port}")].filling == filling
+            assert view.nodes[NodeId(f"r{server.port}")].receiving == filling
 
 
 def shards(**offsets: int) -> list[object]:
@@ -379,7 +379,7 @@ async def test_unsupported_command_is_sent_once_per_connection(
         for _ in range(5):
             await source.look()
         await source.close()
-    assert source.trouble == ""
+    assert source.error == ""
     assert server.orders.count("CLUSTER NODES") > 5
     assert server.orders.count("CLUSTER SHARDS") == 1
     assert server.orders.count("CLUSTER LINKS") == 1

@@ -97,12 +97,12 @@ def finding_texts(scenario):
             for name in TEXT_FIELDS
             if getattr(finding, name)
         }
-        for finding in result_of(scenario).view.troubles
+        for finding in result_of(scenario).view.findings
     ]
 
 
 def error_text(scenario):
-    return without_ports(result_of(scenario).trouble)
+    return without_ports(result_of(scenario).error)
 
 
 @pytest.mark.parametrize("scenario", CLUSTERS)

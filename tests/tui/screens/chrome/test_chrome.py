@@ -30,7 +30,7 @@ def chrome(
     size: tuple[int, int], screen: ScreenName = "home", at: int = DEAD, **fields: Any
 ) -> Frame:
     frame = Frame(*size)
-    paint_chrome(frame, Scene(view_at(at), at, own=True, **fields), screen)
+    paint_chrome(frame, Scene(view_at(at), at, can_inject_faults=True, **fields), screen)
     assert_known_roles(frame)
     return frame
 
@@ -145,7 +145,7 @@ def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
 
 @pytest.mark.parametrize("size", [(1, 1), (5, 4), (40, 12), *SIZES])
 def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) -> None:
-    scene = Scene(view_at(QUIET), QUIET, own=True)
+    scene = Scene(view_at(QUIET), QUIET, can_inject_faults=True)
     assert_known_roles(paint_start(scene, *size, "a long stage " * 12, 5))
     for screen in SCREEN_TITLES:
         frame = Frame(*size)

@@ -48,12 +48,12 @@ def panel(scene: Scene, rows: int) -> list[str]:
 
 @pytest.mark.wording
 def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault() -> None:
-    killed, suspected, dead = panel(scene_at(DEAD, own=True), 3)
+    killed, suspected, dead = panel(scene_at(DEAD, can_inject_faults=True), 3)
     assert killed == "+0.00 s  ✕ You killed n4"
     assert suspected.startswith("+0.31 s  ◐ n1, n2")
     assert suspected.endswith("suspect n4")
     assert dead.endswith("✕ All four declared n4 dead")
-    assert panel(scene_at(DEAD, own=False), 3)[0].endswith("n4 was killed")
+    assert panel(scene_at(DEAD, can_inject_faults=False), 3)[0].endswith("n4 was killed")
 
 
 def test_the_panel_shows_clock_times_outside_an_incident() -> None:

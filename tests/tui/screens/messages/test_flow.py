@@ -72,10 +72,10 @@ def test_frame_has_the_requested_size_at_any_time(
     width: int, height: int, tell: Callable[[], tuple[Fact, ...]], at: int, steps: int
 ) -> None:
     scene = scene_at(at, tell)
-    look = scene.look
+    look = scene.story_selection
     for _ in range(steps):
         look = select_adjacent_step(scene.view, at, look, +1)
-    frame = paint(replace(scene, look=look), width, height)
+    frame = paint(replace(scene, story_selection=look), width, height)
     assert [len(row) for row in frame.chars] == [width] * height
     assert [len(row) for row in frame.inks] == [width] * height
     assert_known_roles(frame)
@@ -84,7 +84,7 @@ def test_frame_has_the_requested_size_at_any_time(
 @pytest.mark.wording
 def test_participants_have_lanes_and_other_nodes_are_collapsed() -> None:
     scene = put(0)
-    held = scene.look.story
+    held = scene.story_selection.story
     assert held is not None
     shown = text(paint(scene, 120, 36))
     quiet = [name for name in scene.view.nodes if name not in held.lanes]
@@ -102,12 +102,12 @@ def test_lost_message_is_crossed_out_and_labelled_inferred() -> None:
 
 def test_selected_step_dims_unrelated_steps() -> None:
     scene = missed()
-    held = scene.look.story
+    held = scene.story_selection.story
     assert held is not None
     arrow = next(a for a in held.arrows if a.lost)
 
     def faint(step: object) -> int:
-        frame = paint(replace(scene, look=StorySelection(held, step)), 120, 36)  # type: ignore[arg-type]
+        frame = paint(replace(scene, story_selection=StorySelection(held, step)), 120, 36)  # type: ignore[arg-type]
         return sum(ink_at(ink).fg == "faint" for row in frame.inks[4:26] for ink in row)
 
     assert faint(arrow.sent) > faint(None)
@@ -125,7 +125,7 @@ def test_selected_step_shows_its_cause_and_effect() -> None:
 @pytest.mark.wording
 def test_belief_from_an_untraced_message_names_its_source() -> None:
     scene = death()
-    story = displayed_story(scene.view, scene.now, scene.look)
+    story = displayed_story(scene.view, scene.now, scene.story_selection)
     assert story is not None
     trace = scene.view.trace
     kept = [fact for chunk in trace.chunks for fact in chunk.facts()] + list(trace.tail)
@@ -149,7 +149,7 @@ def test_the_picture_does_not_change_within_its_slot() -> None:
 def test_more_lanes_than_rows_are_folded_and_counted() -> None:
     seen, now = view()
     scene = Scene(seen, now)
-    story_ = select_adjacent_step(seen, now, scene.look, +1).story
+    story_ = select_adjacent_step(seen, now, scene.story_selection, +1).story
     assert isinstance(story_, Story)
     picture = lay_out_story(scene, story_, (0, 3), (80, 4))
     assert len(picture.rows) + len(picture.folded) == len(story_.lanes)
@@ -201,7 +201,7 @@ def test_clicking_a_lane_selects_its_node() -> None:
 
 def test_untraced_gossip_is_drawn_from_its_source() -> None:
     scene = scene_at(DEAD)
-    story = displayed_story(scene.view, scene.now, scene.look)
+    story = displayed_story(scene.view, scene.now, scene.story_selection)
     assert story is not None
     ways = untraced(story)
     told = {
@@ -218,7 +218,10 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
     assert all(way.source in knew for way in ways), "who told it had learned it"
     bare = replace(story, steps=tuple(s for s in story.steps if not is_told(s)))
     expired = replace(scene, view=replace(scene.view, trace=Trace()))
-    frames = [paint(replace(expired, look=StorySelection(each)), 120, 36) for each in (story, bare)]
+    frames = [
+        paint(replace(expired, story_selection=StorySelection(each)), 120, 36)
+        for each in (story, bare)
+    ]
     with_dots, without = (sum(drawn_row(frame, y) for y in range(36)) for frame in frames)
     assert with_dots > without
 
@@ -248,7 +251,7 @@ def test_replica_without_traced_messages_is_still_drawn() -> None:
     thin = fold(ClusterView(), kept)
     story = operations(TraceIndex(thin.trace), now)[0]
     assert [name for _, name in story.unseen_copies] == [copy]
-    scene = Scene(thin, now, own=True, look=StorySelection(story))
+    scene = Scene(thin, now, can_inject_faults=True, story_selection=StorySelection(story))
     shown = text(paint(scene, 120, 36))
     assert f"{joined(end.payload.replicas)} stored it" in shown
     quiet = shown.split(" took no part")[0].splitlines()[-1]

@@ -43,7 +43,7 @@ from tui.view.trace import Trace
 
 
 def diagram_of(scene: Scene) -> SequenceDiagram:
-    story = displayed_story(scene.view, scene.now, scene.look)
+    story = displayed_story(scene.view, scene.now, scene.story_selection)
     assert story is not None
     return sequence_of(story, scene.view)
 
@@ -57,8 +57,8 @@ def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
 def playing(scene: Scene, rows: int) -> Scene:
     """Return the scene after the playback of its pinned trace has shown `rows` rows."""
     since = scene.now - (rows - 1) * ROW_US
-    kept = KeptStories(scene.now, playing=scene.look.story, playing_since=since)
-    return replace(scene, look=StorySelection(kept=kept))
+    kept = KeptStories(scene.now, playing=scene.story_selection.story, playing_since=since)
+    return replace(scene, story_selection=StorySelection(kept=kept))
 
 
 def last_write(world: World) -> Scene:
@@ -66,7 +66,7 @@ def last_write(world: World) -> Scene:
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
     story = operations(TraceIndex(view.trace), world.now)[0]
-    return Scene(view, world.now, look=StorySelection(story))
+    return Scene(view, world.now, story_selection=StorySelection(story))
 
 
 @cache
@@ -79,10 +79,10 @@ def large_cluster() -> Scene:
 
 def test_every_traced_message_is_one_arrow_between_its_sender_and_receiver() -> None:
     for scene in (put(0), put(1), missed()):
-        assert scene.look.story is not None
+        assert scene.story_selection.story is not None
         sent = [
             (step.id, step.fact.node, step.fact.payload.to)
-            for step in scene.look.story.steps
+            for step in scene.story_selection.story.steps
             if isinstance(step.fact.payload, MessageSent)
         ]
         arrows = [row for row in diagram_of(scene).rows if row.is_arrow]
@@ -105,7 +105,7 @@ def test_forwarded_write_with_an_untraced_start_has_no_client() -> None:
     world = World(5, seed=6)
     world.until(world.agreed, 20, "one view")
     world.run(2)
-    story = put(0).look.story
+    story = put(0).story_selection.story
     assert story is not None
     request = story.steps[0].fact.payload
     assert isinstance(request, OperationStarted)
@@ -154,9 +154,9 @@ def test_short_diagram_scrolls_to_the_selected_step() -> None:
 
 def test_large_cluster_has_lifelines_only_for_the_participants() -> None:
     scene = large_cluster()
-    assert scene.look.story is not None
+    assert scene.story_selection.story is not None
     lanes = choose_lanes(scene, diagram_of(scene), 200)
-    assert {lane.name for lane in lanes} == {CLIENT, *scene.look.story.lanes}
+    assert {lane.name for lane in lanes} == {CLIENT, *scene.story_selection.story.lanes}
     assert len(lanes) <= 5
 
 
@@ -242,7 +242,7 @@ def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> 
 
 def test_verdict_bar_shows_a_story_only_in_the_state_in_which_it_happened() -> None:
     for scene, current in ((put(0), False), (death(), True)):
-        story = displayed_story(scene.view, scene.now, scene.look)
+        story = displayed_story(scene.view, scene.now, scene.story_selection)
         assert story is not None
         bar = paint(scene, 200, 55).lines()[1]
         assert (summarize_story(story).text in bar) == current
@@ -290,8 +290,8 @@ def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> Non
     assert "suspicion of n4" in text(paint(suspected, 120, 36))
     refuted = scene_at(KILLED + 3 * SECOND, paused_story)
     kept = refresh_stories(NO_STORIES, refuted.view, refuted.now, "")
-    kept = replace(kept, playing=put(0).look.story)
-    frame = text(paint(replace(refuted, look=StorySelection(kept=kept)), 120, 36))
+    kept = replace(kept, playing=put(0).story_selection.story)
+    frame = text(paint(replace(refuted, story_selection=StorySelection(kept=kept)), 120, 36))
     assert "SUSPICION OF n4" in frame
     assert f"Sequence put {KEY.decode()}" in frame
 

@@ -75,13 +75,13 @@ def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> 
 
 @pytest.mark.wording
 def test_keys_are_offered_only_where_they_work() -> None:
-    scene = scene_at(QUIET, selected=N4, own=True, writable=True)
+    scene = scene_at(QUIET, selected=N4, can_inject_faults=True, writable=True)
     assert " k  to kill n4" in panel(scene)[3]
     assert " w  to write" in panel(scene)[3]
     assert " w " not in panel(replace(scene, writable=False))[3]
     assert " k  to select a node" in panel(replace(scene, selected=None))[3]
     for passive in (
-        replace(scene, own=False, writable=False),
+        replace(scene, can_inject_faults=False, writable=False),
         replace(scene, exported=True),
         replace(scene, frozen=True),
     ):
@@ -126,7 +126,7 @@ def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
     dead = next(stage for stage in stages_of(scene, incident) if stage.name == "dead")
     across = [scene.view.nodes[NodeId(name)] for name in ("n3", "n4", "n5")]
     assert dead.began == incident.stage("dead").began
-    assert dead.ended == max(node.beliefs[incident.subject].since for node in across)
+    assert dead.ended == max(node.opinions[incident.subject].since for node in across)
     assert "✓ Dead" in chips(scene)
     without_log = replace(scene, view=replace(scene.view, events=()))
     assert dead in stages_of(without_log, incident)
@@ -165,10 +165,12 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
 def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> None:
     """The previous master is either cut off with n1 and n2, or it stays on the other side."""
     scene = scene_at(KILLED + 5 * SECOND, two_masters)
-    old, new = scene.view.court.terms
+    old, new = scene.view.masters.terms
     elected = NodeId("n3" if previous == "n1" else "n1")
     reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
-    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, terms=reigns)))
+    scene = replace(
+        scene, view=replace(scene.view, masters=replace(scene.view.masters, terms=reigns))
+    )
     assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
     for incident in scene.view.incidents:
         (stage,) = (each for each in stages_of(scene, incident) if each.name == "promoted")
@@ -209,6 +211,6 @@ def test_the_hints_of_a_split_name_their_node() -> None:
 
 def test_a_kill_is_reported_before_any_node_has_noticed_it() -> None:
     view = replace(scene_at(KILLED + 200_000).view, incidents=())
-    lines = panel(Scene(view, KILLED + 200_000, own=True))
+    lines = panel(Scene(view, KILLED + 200_000, can_inject_faults=True))
     assert "not detected yet" in lines[0]
     assert "n4 was killed, and no node has noticed yet" in lines[3]

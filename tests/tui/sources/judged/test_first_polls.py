@@ -74,9 +74,9 @@ async def test_dead_seed_is_reported_and_fallback_addresses_are_tried() -> None:
     named = ForeignSource("scripted://dead")
     assert await named.look() == []
     options = DashboardOptions(
-        waiting_message="waiting for scripted://dead…", connection_error=lambda: named.trouble
+        waiting_message="waiting for scripted://dead…", connection_error=lambda: named.error
     )
-    assert startup_progress(options, ClusterView()).startswith(named.trouble)
+    assert startup_progress(options, ClusterView()).startswith(named.error)
     source = ForeignSource("scripted://dead", fallback_addresses=("dead", "alive"))
     assert fold(ClusterView(), await source.look()).nodes.keys() == {A, B, C}
 
@@ -93,9 +93,9 @@ def test_fallback_addresses_are_inserted_before_the_query_string() -> None:
 async def test_continuous_polling_remembers_the_lost_peers_of_a_node() -> None:
     async with asyncio.timeout(60), aclosing(poll_forever("scripted://alive")) as seen:
         first, _, _ = await anext(seen)
-        assert first.nodes[A].beliefs[B].state is MemberState.ALIVE
+        assert first.nodes[A].opinions[B].state is MemberState.ALIVE
         later, _, _ = await anext(seen)
-    assert {b: held.state for b, held in later.nodes[A].beliefs.items()} == {
+    assert {b: held.state for b, held in later.nodes[A].opinions.items()} == {
         B: MemberState.DEAD,
         C: MemberState.DEAD,
     }
@@ -119,5 +119,5 @@ async def test_failure_of_an_adapter_that_has_only_a_message_is_of_the_general_k
     async with aclosing(watch_cluster("scripted://dead")) as results:
         result = await anext(results)
     assert result.failure is not None
-    assert (result.failure.kind, result.trouble) == ("other", "nobody answers at dead")
-    assert (await poll_once("scripted://dead"))[2] == result.trouble
+    assert (result.failure.kind, result.error) == ("other", "nobody answers at dead")
+    assert (await poll_once("scripted://dead"))[2] == result.error

@@ -66,7 +66,7 @@ def forked() -> Inspection:
     first, second, third = owners()
     other = value("n5", 1, "green", QUIET + 40_000)
     fork: Context = {**A, "n5.1f.1": 1}
-    missing = KeyCopy(third, 0, trouble="HTTP unreachable")
+    missing = KeyCopy(third, 0, error="HTTP unreachable")
     keeper = next(name for name in view_at(QUIET).nodes if name not in owners())
     return Inspection(
         KEY,
@@ -221,7 +221,7 @@ def test_key_prompt_supports_typing_and_editing() -> None:
 
 def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
     seen, now = real_view()
-    scene_of = Scene(seen, now, own=True)
+    scene_of = Scene(seen, now, can_inject_faults=True)
     inspector = KeyInspector(lambda: None)
     inspector.follow(scene_of, tab_open=False)
     inspector.open_prompt()

@@ -74,7 +74,7 @@ def copies() -> tuple[KeyCopy, ...]:
     return (
         KeyCopy(N5, DEAD, CopyShown("n5", True, both, (RED, GREEN))),
         KeyCopy(N1, DEAD, CopyShown("n1", True, {"n1.1f.1": 3}, (RED,))),
-        KeyCopy(N4, 0, trouble="its window does not answer"),
+        KeyCopy(N4, 0, error="its window does not answer"),
     )
 
 

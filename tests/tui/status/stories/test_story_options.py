@@ -39,7 +39,7 @@ from tui.view.model import Simulated
 
 def test_key_filter_skips_stories_of_other_keys() -> None:
     scene = put(0)
-    look = toggle_story_filter(scene.view, scene.now, scene.look)
+    look = toggle_story_filter(scene.view, scene.now, scene.story_selection)
     assert look.only == StoryTopic("operation", "room:7/a1")
     keys: set[str] = set()
     for _ in range(12):
@@ -68,7 +68,7 @@ def test_node_filter_shows_only_its_suspicions() -> None:
 @pytest.mark.wording
 def test_filter_without_matches_explains_how_to_clear_it() -> None:
     scene = looked(death(), only=StoryTopic("operation", "nobody/wrote/this"))
-    assert displayed_story(scene.view, scene.now, scene.look) is None
+    assert displayed_story(scene.view, scene.now, scene.story_selection) is None
     said = text(paint(scene, 80, 24))
     assert "no story about nobody/wrote/this" in said
     assert "Press f to show all stories" in said
@@ -77,7 +77,7 @@ def test_filter_without_matches_explains_how_to_clear_it() -> None:
 @pytest.mark.wording
 def test_only_drawn_gossip_is_counted() -> None:
     scene = looked(death(), gossip=True, true_scale=True)
-    story = displayed_story(scene.view, scene.now, scene.look)
+    story = displayed_story(scene.view, scene.now, scene.story_selection)
     assert story is not None
     near = concurrent_gossip(TraceIndex(scene.view.trace), story, scene.now)
     assert near, "the nodes gossiped meanwhile"
@@ -95,7 +95,7 @@ def test_only_drawn_gossip_is_counted() -> None:
 
 def test_vertical_layout_has_one_ordered_row_per_time() -> None:
     scene = looked(missed(), turned=True, true_scale=True)
-    story = scene.look.story
+    story = scene.story_selection.story
     assert story is not None
     picture = lay_out_story(scene, story, (0, 2), (120, 28))
     rows = [picture.axis.column(moment(step)) for step in picture.steps]
@@ -106,7 +106,7 @@ def test_vertical_layout_has_one_ordered_row_per_time() -> None:
 
 def test_short_vertical_layout_includes_the_selected_step() -> None:
     scene = looked(death(), turned=True)
-    story = displayed_story(scene.view, scene.now, scene.look)
+    story = displayed_story(scene.view, scene.now, scene.story_selection)
     assert story is not None
     for step in story.steps:
         near = looked(scene, story=story, step=step.id)
@@ -117,14 +117,16 @@ def test_short_vertical_layout_includes_the_selected_step() -> None:
 
 def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
     scene = missed()
-    look, story = scene.look, scene.look.story
+    look, story = scene.story_selection, scene.story_selection.story
     assert story is not None
     seen: list[int] = []
     for _ in range(ZOOMS):
         look = zoom_in(scene.view, scene.now, look)
         first, after = visible_step_range(story, look)
         assert (
-            first <= [step.id for step in story.steps].index(scene.look.step or story.root) < after
+            first
+            <= [step.id for step in story.steps].index(scene.story_selection.step or story.root)
+            < after
         )
         seen.append(after - first)
         if not look.zoom:
@@ -136,7 +138,7 @@ def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
 
 def test_escape_clears_the_story_then_the_filter_then_leaves_the_screen() -> None:
     scene = missed()
-    selection = Selection(screen="flow", look=scene.look)
+    selection = Selection(screen="flow", look=scene.story_selection)
     selection = after_key(selection, "only", scene.view, scene.now)
     selection = after_key(selection, "back", scene.view, scene.now)
     assert selection.look.story is None
@@ -159,7 +161,7 @@ def test_story_paints_after_any_keys_at_any_size(
     selection = Selection(screen="flow", look=StorySelection())
     for action in pressed:
         selection = replace(after_key(selection, action, seen, now), screen="flow")
-    scene = Scene(seen, now, own=True, look=selection.look)
+    scene = Scene(seen, now, can_inject_faults=True, story_selection=selection.look)
     assert_known_roles(paint(scene, width, height))
 
 

@@ -39,7 +39,7 @@ def press(look: StorySelection, *actions: Action) -> StorySelection:
 
 
 def before_the_failure() -> tuple[ClusterView, int]:
-    read = put(1).look.story
+    read = put(1).story_selection.story
     assert read is not None
     now = read.began + 900_000
     return fold(ClusterView(), [fact for fact in told()[0] if fact.at <= now]), now
@@ -109,12 +109,15 @@ def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
 
 
 def test_down_visits_every_row_and_holds_the_story() -> None:
-    look = put(0).look
+    look = put(0).story_selection
     assert look.story is not None
     diagram = sequence_of(look.story, view()[0])
     visited = [selected_row(diagram, look := press(look, "next_node")) for _ in diagram.rows]
     assert visited == list(range(len(diagram.rows)))
-    assert displayed_story(ClusterView(), view()[1] + 60 * SECOND, look) == put(0).look.story
+    assert (
+        displayed_story(ClusterView(), view()[1] + 60 * SECOND, look)
+        == put(0).story_selection.story
+    )
 
 
 def test_right_visits_each_group_of_the_list_and_returns() -> None:
@@ -129,7 +132,7 @@ def test_right_visits_each_group_of_the_list_and_returns() -> None:
 
 
 def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
-    looks = [death().look]
+    looks = [death().story_selection]
     while len(looks) == 1 or looks[-1].true_scale:
         looks.append(press(looks[-1], "zoom"))
     assert [look.zoom for look in looks[1:-1]] == list(range(len(looks) - 2))
