@@ -156,6 +156,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The node's user-defined room code, or None for external systems and earlier releases."""
     disk_full: bool | None = None
     """Whether `disk_error` reports a full disk, or None for nodes of earlier releases."""
+    disk_cause: str = ""
+    """The short cause of `disk_error`, without advice. Empty for nodes of earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -229,6 +231,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """The node's user-defined room code, or None for external systems and earlier releases."""
     disk_full: bool | None = None
     """Whether `disk_error` reports a full disk, or None for nodes of earlier releases."""
+    disk_cause: str = ""
+    """The short cause of `disk_error`, without advice. Empty for nodes of earlier releases."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
@@ -251,6 +255,8 @@ class PersistFailed(Struct, frozen=True, array_like=True, tag="store.fail"):
     reason: str
     disk_full: bool | None = None
     """Whether `reason` reports a full disk, or None for nodes of earlier releases."""
+    disk_cause: str = ""
+    """The short cause of `reason`, without advice. Empty for nodes of earlier releases."""
 
 
 # --- messages ------------------------------------------------------------------------------------

@@ -110,6 +110,8 @@ class Persisted(Struct, frozen=True, gc=False):
     """The disk's commit count after this write, or 0 if the driver doesn't count."""
     disk_full: bool = False
     """Whether `disk_error` reports a full disk."""
+    disk_cause: str = ""
+    """The short cause of `disk_error`, without advice."""
 
 
 CorruptionKind = Literal["record", "hint", "memory"]
@@ -135,6 +137,8 @@ class PersistRefused(Struct, frozen=True):
     reason: str
     disk_full: bool = False
     """Whether `reason` reports a full disk."""
+    disk_cause: str = ""
+    """The short cause of `reason`, without advice."""
 
 
 class JoinCommand(Struct, frozen=True):
@@ -355,6 +359,8 @@ class ProcessMeasured(Struct, frozen=True):
     """Peers for which only some of this node's traffic gets through."""
     disk_full: bool = False
     """Whether `disk_error` reports a full disk."""
+    disk_cause: str = ""
+    """The short cause of `disk_error`, without advice."""
 
 
 Input = (

@@ -247,7 +247,7 @@ class Node:
         }
 
     def _on_persisted(self, event: Persisted) -> None:
-        self._report.disk_error, self._report.disk_full = event.disk_error, event.disk_full
+        self._report.set_disk_error(event.disk_error, event)
         self._count_commits(event.commits)
         self._out.persisted(event.token)
 
@@ -257,16 +257,16 @@ class Node:
             disks.commits = commits
 
     def _on_persist_refused(self, event: PersistRefused) -> None:
-        self._report.disk_error, self._report.disk_full = event.reason, event.disk_full
-        self._out.emit(PersistFailed(event.reason, event.disk_full))
+        self._report.set_disk_error(event.reason, event)
+        self._out.emit(PersistFailed(event.reason, event.disk_full, event.disk_cause))
         self.replica.retire_actors()
         self._out.persist_refused(event.token, event.reason)
         self.trees.invalidate_all()
         self.reaper.rescan_all()
 
     def _on_process_measured(self, event: ProcessMeasured) -> None:
-        self._report.measured, self._report.disk_error = event, event.disk_error
-        self._report.disk_full = event.disk_full
+        self._report.measured = event
+        self._report.set_disk_error(event.disk_error, event)
         self._count_commits(event.commits)
         self.members.health.record_timer_lag(event.lag_us)
 

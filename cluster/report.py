@@ -12,7 +12,7 @@ from msgspec import Struct, field
 from cluster.config import SECOND, Config
 from cluster.effects import Records
 from cluster.facts import MessageDropped, PulseReported, SnapshotTaken
-from cluster.inputs import ProcessMeasured, Rejected
+from cluster.inputs import Persisted, PersistRefused, ProcessMeasured, Rejected
 from cluster.membership.identity import format_cluster_name
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
@@ -76,6 +76,13 @@ class NodeReport(Struct):
     """
     disk_full: bool = False
     """Whether `disk_error` reports a full disk."""
+    disk_cause: str = ""
+    """The short cause of `disk_error`, without advice."""
+
+    def set_disk_error(
+        self, text: str, event: Persisted | PersistRefused | ProcessMeasured
+    ) -> None:
+        self.disk_error, self.disk_full, self.disk_cause = text, event.disk_full, event.disk_cause
 
     def boot(self, pid: int) -> None:
         self.pid = pid
@@ -149,6 +156,7 @@ class NodeReport(Struct):
             faults_allowed=self.config.faults_allowed,
             disk_error=self.disk_error,
             disk_full=self.disk_full,
+            disk_cause=self.disk_cause,
             transfers=sources.transfers.rows(),
             trees=self._tree_comparisons(),
             drain=sources.drain.progress(),
@@ -218,6 +226,7 @@ class NodeReport(Struct):
                 disk_bytes=measured.disk_bytes,
                 disk_error=self.disk_error,
                 disk_full=self.disk_full,
+                disk_cause=self.disk_cause,
                 new_disks=sources.members.replaced.names(),
                 unproven=len(sources.transfers.unproven),
                 recent=self._recent_operations(),

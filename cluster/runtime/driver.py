@@ -354,6 +354,7 @@ class Driver:
                 commits,
                 path_problems=paths,
                 disk_full=self._store.is_full,
+                disk_cause=self._store.error_cause,
             )
         )
         self._lag_us = 0
@@ -379,10 +380,11 @@ class Driver:
 
     def _on_persisted(self, token: int) -> None:
         store = self._store
-        self.feed(Persisted(token, store.last_error, store.synced_commits, store.is_full))
+        error, commits = store.last_error, store.synced_commits
+        self.feed(Persisted(token, error, commits, store.is_full, store.error_cause))
 
     def _on_persist_refused(self, token: int, reason: str) -> None:
-        self.feed(PersistRefused(token, reason, self._store.is_full))
+        self.feed(PersistRefused(token, reason, self._store.is_full, self._store.error_cause))
 
     def _on_corruption(self, kind: CorruptionKind, partition: int, count: int) -> None:
         self.feed(CorruptionFound(kind, partition, count))

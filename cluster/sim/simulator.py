@@ -485,7 +485,12 @@ class World:
             disk_error = NO_SPACE if host.disk.full else ""
             commits = host.disk.commits
             measurement = ProcessMeasured(
-                host.lag_us, 0, host.bytes_out, disk_error=disk_error, commits=commits
+                host.lag_us,
+                0,
+                host.bytes_out,
+                disk_error=disk_error,
+                disk_cause=disk_error,
+                commits=commits,
             )
             self._feed(host, measurement)
             host.lag_us = host.bytes_out = 0
@@ -589,7 +594,7 @@ class World:
             self._commit(host, host.boots)
         if refused:
             for lost in refused:
-                self._feed(host, PersistRefused(lost, NO_SPACE))
+                self._feed(host, PersistRefused(lost, NO_SPACE, disk_cause=NO_SPACE))
         else:
             self._feed(host, Persisted(token, "", host.disk.commits))
 

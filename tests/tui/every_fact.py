@@ -123,7 +123,7 @@ EVERY: list[Payload] = [
     ),
     StallNoticed(2 * SECOND),
     FactsLost(12),
-    PersistFailed("no space"),
+    PersistFailed("no space", False, "no space"),
     MessageSent(1, N2, "ping", 0),
     MessageReceived(N2, 7, 1, "ping"),
     MessageDropped("malformed", "h:9", "junk"),

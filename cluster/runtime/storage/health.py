@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -15,6 +16,7 @@ from cluster.runtime.storage.datadir import (
 
 DISK_FULL: Final = "the disk is full"  # verbatim
 """The start of `Store.last_error` on a full disk. The `status` command of earlier releases matches it."""
+DIRECTORY_GONE: Final = "the data directory is gone"
 FULL_BYTES: Final = 1 << 20
 """Threshold of free space in bytes, below which a failed commit is attributed to a full disk."""
 WRITE_ERROR_EXPIRY_US: Final = 180_000_000
@@ -86,7 +88,7 @@ class DiskHealth:
         except OSError:
             exists = True  # The state is unknown. The next write reports any disk error.
         self._missing_file_error = "" if exists else (
-            f"the data directory is gone: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
+            f"{DIRECTORY_GONE}: {self._path} was deleted, moved or unmounted " "while the node was running. Restore the directory, or restart the node so " "that the other nodes restore its data (one node at a time)"
         )  # fmt: skip
         return self._missing_file_error
 
@@ -113,6 +115,13 @@ class DiskHealth:
     def is_full(self) -> bool:
         """Whether the most recent storage error was caused by a full disk."""
         return bool(self._disk_full_error) and not self._missing_file_error
+
+    @property
+    def cause(self) -> str:
+        """The most recent storage error, without advice and without the name of an LMDB function."""
+        if self._missing_file_error:
+            return DIRECTORY_GONE
+        return DISK_FULL if self.is_full else re.sub(r"^mdb_\w+: ", "", self._write_error)
 
     def _probe(self) -> None:
         """Test whether the disk now accepts a write as large as the one that failed.

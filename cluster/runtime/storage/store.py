@@ -211,6 +211,10 @@ class Store:
     def is_full(self) -> bool:
         return self._health.is_full
 
+    @property
+    def error_cause(self) -> str:
+        return self._health.cause
+
     def close(self) -> None:
         """Commit the queued writes, close the database and unlock the data directory."""
         if self._thread.is_alive():

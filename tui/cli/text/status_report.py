@@ -433,5 +433,5 @@ def _node_status(
 
 
 def _describe_disk_failure(node: NodeView) -> str:
-    cause = disk_cause(node.disk_error)
+    cause = disk_cause(node.disk_error, node.disk_cause)
     return node.disk_error if node.disk_error.startswith(cause) else cause

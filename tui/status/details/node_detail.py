@@ -122,7 +122,7 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
         tone, parts = (
             "bad",
             [
-                f"cannot write to its disk ({disk_cause(node.disk_error, is_full=node.disk_full)})",
+                f"cannot write to its disk ({disk_cause(node.disk_error, node.disk_cause)})",
                 *_activity_clauses(node, now),
             ],
         )

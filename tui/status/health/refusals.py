@@ -94,7 +94,7 @@ def add_refusals(
             else (tone, [*failed, *line])
         )
     names = [node.name for node in refusing]
-    cause = disk_cause(refusing[0].disk_error, is_full=refusing[0].disk_full)
+    cause = disk_cause(refusing[0].disk_error, refusing[0].disk_cause)
     cause = cause if len(cause) <= REASON_MAX else ""
     if low_success or too_few_disks(view, now, names):
         disks = disks_refuse(names)

@@ -35,11 +35,13 @@ def has_full_disk(node: NodeView) -> bool:
     return node.disk_error.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
 
 
-def disk_cause(refusal: str, *, is_full: bool | None = None) -> str:
-    """Return the cause of a disk write error, without the advice for the affected node. Facts have
-    a field only for a full disk, so any other cause is taken from the error's text.
+def disk_cause(refusal: str, reported_cause: str = "") -> str:
+    """Return the cause of a disk write error, without the advice for the affected node. An older
+    node doesn't report the cause, so it is parsed from the error's text.
     """
-    cause, _, rest = (_DISK_FULL if is_full else refusal).partition(": ")
+    if reported_cause:
+        return reported_cause
+    cause, _, rest = refusal.partition(": ")
     return rest if cause.startswith("mdb_") else cause  # Omit the name of the LMDB function.
 
 

@@ -14,7 +14,7 @@ from cluster.values.faults import FAULTS, FaultKind
 from cluster.values.members import MemberState, NodeId, natural_order
 from cluster.values.pipelines import Way
 from cluster.values.snapshot import RingTable
-from tui.status.state.legacy_findings import disk_cause, fault_amounts
+from tui.status.state.legacy_findings import fault_amounts
 from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
 from tui.view.model import Upkeep
 from tui.view.rooms import Burst, BurstKind, RoomsRecovery
@@ -170,9 +170,8 @@ def upkeep_text(upkeep: Upkeep) -> str:
             keys = counted(upkeep.amount, "key")
             return f"{nodes} deleted {keys} of partitions that moved".lstrip()
         case "refused":
-            # The advice in the reason applies to one node's disk only.
-            reason = upkeep.reason if alone else disk_cause(upkeep.reason)
-            return f"{nodes} failed to store {counted(upkeep.amount, 'write')}: {reason}".lstrip()
+            writes = counted(upkeep.amount, "write")
+            return f"{nodes} failed to store {writes}: {upkeep.reason}".lstrip()
 
 
 _BURST_TONES: Final[dict[BurstKind, Tone]] = {

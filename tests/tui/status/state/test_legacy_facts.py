@@ -7,12 +7,12 @@ from random import Random
 from msgspec.structs import replace
 
 from cluster.facts import Fact, FaultInjected, PersistFailed, SnapshotTaken
-from cluster.inputs import SnapshotQuery
+from cluster.inputs import ProcessMeasured, SnapshotQuery
 from cluster.runtime.network.faults import TransportFault, TransportFaults
 from cluster.values.members import NOBODY, NodeId
 from tests.world import World
 from tui.fold.fold import fold
-from tui.status.state.legacy_findings import fault_amounts, has_full_disk
+from tui.status.state.legacy_findings import disk_cause, fault_amounts, has_full_disk
 from tui.view.model import ClusterView
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -35,6 +35,24 @@ def test_full_disk_is_read_from_its_field_if_the_node_sends_one() -> None:
         for payload in (snapshot, PersistFailed(text, field)):
             view = fold(ClusterView(), [replace(fact, payload=payload)])
             assert has_full_disk(view.nodes[N1]) is expected
+
+
+def test_disk_cause_is_parsed_only_if_the_node_does_not_report_it() -> None:
+    text = "mdb_txn_commit: File too large"  # verbatim
+    for reported, expected in (("over quota", "over quota"), ("", "File too large")):
+        world = World(1)
+        event = ProcessMeasured(0, 0, disk_error=text, disk_cause=reported)
+        world.node("n1").handle(event, world.now)
+        fact = world.call("n1", SnapshotQuery())
+        assert isinstance(fact, Fact)
+        failures = [
+            replace(fact, node=name, seq=fact.seq + 1, payload=PersistFailed(text, False, reported))
+            for name in (N1, N2)
+        ]
+        for facts in ([fact], failures):
+            node = fold(ClusterView(), facts).nodes[N1]
+            assert disk_cause(node.disk_error, node.disk_cause) == expected
+        assert fold(ClusterView(), failures).events[-1].text.endswith(f"writes: {expected}")
 
 
 def test_fault_amounts_are_the_same_from_fields_and_from_older_text() -> None:
