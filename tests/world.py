@@ -56,7 +56,7 @@ class CodedWorld(simulator.World):
             asked[1](response)
 
     def _on_process_exit(self, host: Host, *, silent: bool) -> None:
-        """What it was asked stays without an answer."""
+        """Drop the pending requests of the node, so that they never get a response."""
         for request in host.open_requests:
             del self._pending_requests[request]
         host.open_requests.clear()

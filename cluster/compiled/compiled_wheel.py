@@ -38,6 +38,7 @@ CORE = (
     "cluster/values/crdt.py",
     "cluster/values/members.py",
     "cluster/values/receipts.py",
+    "cluster/values/typed_records.py",
     "cluster/values/versions.py",
 )
 NEEDS = ("mypy>=2.3,<3", "wheel>=0.45", "msgspec")
