@@ -486,7 +486,7 @@ class RoomService:
         self, process: RoomProcess, queue: tuple[QueuedMessage, ...], reason: str
     ) -> None:
         self._heirs.forget(process.name)
-        # During a merge, the context already covers versions whose content is not in `safe` yet.
+        # During a merge, the context already covers versions that are not in `saved_state` yet.
         blob = process.behaviour.checkpoint(
             process.saved_state if process.stored else process.state
         )
