@@ -68,11 +68,11 @@ def test_new_name_calls_the_override_and_super_calls_the_nearest_base() -> None:
             __module__ = PROGRAM
 
             def look(self) -> str:
-                return f"custom {super().story_selection()}"
+                return f"custom {super().look()}"
 
     assert [warning.filename for warning in log] == [__file__]
     assert Custom().poll() == Custom().look() == "custom derived"
-    assert Derived().story_selection() == "derived"
+    assert Derived().look() == "derived"
 
 
 def test_property_and_class_method_can_be_overridden() -> None:
@@ -95,7 +95,7 @@ def test_each_override_in_a_chain_of_old_and_new_names_runs_once() -> None:
         __module__ = PROGRAM
 
         def look(self) -> str:
-            return f"first {Base.story_selection(self)}"
+            return f"first {Base.look(self)}"
 
     class Second(First):
         __module__ = PROGRAM
@@ -117,7 +117,7 @@ def test_mixin_can_provide_the_override() -> None:
         __module__ = PROGRAM
 
         def look(self) -> str:
-            return f"mixin {super().story_selection()}"
+            return f"mixin {super().look()}"
 
     class Custom(Mixin, Base):
         __module__ = PROGRAM
@@ -140,7 +140,7 @@ def test_class_that_defines_both_names_keeps_both() -> None:
         __module__ = PROGRAM
 
         def look(self) -> str:
-            return f"old {super().story_selection()}"
+            return f"old {super().look()}"
 
         def poll(self) -> str:
             return f"new {self.look()}"
