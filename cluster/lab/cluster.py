@@ -34,6 +34,7 @@ from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
 from cluster.lab.directory import (
     fresh_directory,
+    is_node_directory,
     stored_cluster_name,
     stored_members,
     write_http_addresses,
@@ -143,6 +144,12 @@ class Lab:
             )
         self.options = options
         self.root = Path(options.data).absolute() if options.data else fresh_directory()
+        if is_node_directory(self.root):
+            raise LabError(
+                f"{self.root} is the data directory of one node. Use the cluster's directory, which "
+                "contains one directory per node.",
+                kind="node-directory",
+            )
         self.cluster = (
             options.cluster
             or stored_cluster_name(self.root)

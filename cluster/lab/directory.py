@@ -18,7 +18,8 @@ ADDRESSES_FILE: Final = "windows"
 """Name of the file that lists the HTTP addresses of the lab's initial nodes, one per line."""
 MEMBERS_FILE: Final = "members"
 """Name of the file that lists the nodes that haven't left the cluster, one per line."""
-_IDENTITY_FILES: Final = "n*/node.json"
+_IDENTITY_FILE: Final = "node.json"
+_IDENTITY_FILES: Final = f"n*/{_IDENTITY_FILE}"
 
 
 def fresh_directory() -> Path:
@@ -41,6 +42,11 @@ def running_http_addresses() -> list[str]:
         except (OSError, ValueError):
             continue  # The file belongs to another user or was just removed.
     return addresses
+
+
+def is_node_directory(path: Path) -> bool:
+    """Return whether `path` is the data directory of a single node, and not that of a cluster."""
+    return os.path.isfile(path / _IDENTITY_FILE) and not any(path.glob(_IDENTITY_FILES))
 
 
 def stored_cluster_name(root: Path) -> str:

@@ -143,6 +143,15 @@ def test_data_directory_reopens(architecture: Any, tmp_path: Path) -> None:
             client.put("run", str(run))
 
 
+def test_directory_of_one_node_is_rejected(tmp_path: Path) -> None:
+    with masterless.LocalCluster(1, data=tmp_path):
+        pass
+    before = sorted((tmp_path / "n1").iterdir())
+    with pytest.raises(masterless.ClusterError), masterless.LocalCluster(1, data=tmp_path / "n1"):
+        pass
+    assert sorted((tmp_path / "n1").iterdir()) == before
+
+
 def test_reopened_cluster_has_its_last_members(tmp_path: Path) -> None:
     with masterless.LocalCluster(3, data=tmp_path) as cluster:
         cluster.client().put("key", "value")

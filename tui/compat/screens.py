@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.analysis.incidents.model import StageName
 from cluster.compat.aliases import rename_keywords
@@ -27,13 +27,8 @@ from tui.view.format import (
     source_label,
 )
 from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample
-from tui.view.series import per_second
+from tui.view.series import Series, bucketed, per_second
 from tui.view.text_width import text_width
-
-if TYPE_CHECKING:
-    pass
-
-from tui.view.series import Series, bucketed
 
 Shape = tuple[str, int]
 SIGNS: Final = "123456789abcdefghijklmnopqrstuvwxyz"

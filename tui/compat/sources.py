@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -15,14 +14,9 @@ from cluster.facts import (
 from cluster.runtime.clock import now as now_us
 from cluster.values.members import Address, NodeId
 from tui.fold.fold import fold
-from tui.sources.live import LiveSource
+from tui.sources.live import LiveSource, NodeConnection, Now
 from tui.sources.polled import SETTLED_S, read_cluster, watch_cluster
 from tui.view.model import ClusterView
-
-if TYPE_CHECKING:
-    pass
-
-from tui.sources.live import NodeConnection, Now
 
 
 def recorded_clock(view: ClusterView) -> int:
