@@ -240,6 +240,10 @@ class LivenessPhase:
             pending = [
                 target for target in pending if not isinstance(responses.get(target), ReadResponse)
             ]
+            if (
+                pending
+            ):  # A node can reject a read at once, so a retry alone doesn't advance the time.
+                world.run(world.now + POLL_INTERVAL_US)
         final: dict[str, Versions] = {}
         for (name, key), response in responses.items():
             if not isinstance(response, ReadResponse):

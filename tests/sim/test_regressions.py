@@ -194,3 +194,7 @@ def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> N
     # disk, and accepts messages only from the cluster of its seeds.
     result = run_trial(draw_options(22, "lost", 12 * SECOND, rooms=0))
     assert result.broken is None, result.broken.message
+
+
+def test_final_reads_advance_the_time_when_a_node_rejects_them_at_once() -> None:
+    assert run_trial(draw_options(390, "hell", 30 * SECOND, majority=True)).broken is None
